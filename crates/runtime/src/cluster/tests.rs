@@ -72,7 +72,7 @@ pub(super) async fn start_node(
     network: &Network,
     config: Config,
     mut registry: Registry,
-    storage: Arc<MemoryStorage>,
+    storage: Arc<dyn quorate_storage::Storage>,
     clock: Clock,
 ) -> Arc<Node> {
     registry.add_entity::<Catalog>();

@@ -167,7 +167,7 @@ pub struct Node {
     fitting: Arc<tokio::sync::Mutex<()>>,
     gossip: Mutex<Option<Arc<Membership>>>,
     /// The scans of this node's replicas take turns through this lock.
-    scan_turn: Arc<tokio::sync::Mutex<()>>,
+    scan_turn: Arc<crate::owner::comparison::ScanTurn>,
     feed: Arc<Feed>,
     faults: Option<FaultSwitch>,
     stop: CancellationToken,

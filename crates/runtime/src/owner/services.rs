@@ -22,13 +22,13 @@ use super::{
 use crate::{
     replica::{
         applied::{
-            AppliedState,
             dead_letters::{EffectId, LETTERS_MAX},
             hold::Stage,
         },
         changed_entities::{Changed, ChangedEntities},
         entry::KeyRef,
-        rows::keys,
+        lists::read_counts,
+        rows::{keys, scan::Pairs},
     },
     request::{Idempotency, Unavailable},
 };
@@ -217,7 +217,7 @@ impl OwnedShard {
         if start >= end {
             return Ok(Vec::new());
         }
-        let rows = self.read_lists(E::TYPE, |state| state.scan_rows(&start, &end, limit))?;
+        let rows = self.scan_lists(E::TYPE, (&start, &end), limit)?;
         let places = rows.iter().filter_map(|(key, _)| keys::parse_place(&list, key));
         Ok(places.map(|(order, id)| Place { order, id: id.to_owned() }).collect())
     }
@@ -233,19 +233,12 @@ impl OwnedShard {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<(String, u64)>, Unavailable> {
-        self.read_lists(E::TYPE, |state| state.counts((E::TYPE, list), prefix, after, limit))
+        read_counts((E::TYPE, list), prefix, after, |start, end| self.scan_lists(E::TYPE, (start, end), limit))
     }
 
     /// Fails if the lists of the type lack an entity.
-    fn read_lists<T>(
-        &self,
-        entity_type: &str,
-        read: impl FnOnce(&mut AppliedState) -> Result<T, quorate_storage::Error>,
-    ) -> Result<T, Unavailable> {
-        self.0.machine.look_mut(|state| {
-            let found = read(state).map_err(unreadable)?;
-            state.unlisted.check(entity_type).map(|()| found)
-        })
+    fn scan_lists(&self, entity_type: &str, range: (&[u8], &[u8]), limit: usize) -> Result<Pairs, Unavailable> {
+        self.0.machine.scan_rows(entity_type, range, limit).map_err(unreadable)?
     }
 
     /// Up to `limit` dead letters of this shard after `after`: each with its entity, and the time at which it was given up.

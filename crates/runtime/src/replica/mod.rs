@@ -16,6 +16,8 @@ pub(crate) mod generations;
 pub(crate) mod integrity;
 pub(crate) mod lists;
 pub(crate) mod machine;
+#[cfg(test)]
+pub(crate) mod observed_storage;
 pub mod options;
 #[cfg(test)]
 mod read_barrier_tests;

@@ -8,14 +8,18 @@ use crate::{
         tests::{Tally, start_node},
     },
     config::Config,
-    replica::Registry,
+    replica::{Registry, observed_storage::ObservedStorage},
     request::{Consistency, Query, QueryReply, QueryRequest},
 };
 use parking_lot::Mutex;
-use quorate_entity::{Context, Decision, Entity, EntityKey};
+use quorate_entity::{Context, Decision, Entity, EntityKey, GroupId};
 use quorate_net::transport::memory::Network;
 use quorate_storage::MemoryStorage;
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 use tokio::time::{Instant, timeout};
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -136,4 +140,45 @@ async fn move_survives_two_lost_disks_if_the_first_replacement_was_ready() {
     for node in &nodes {
         node.shutdown().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn comparison_and_copy_go_on_after_the_store_has_revoked_their_pins() {
+    let (network, mut stores, mut nodes) = (Network::new(), Vec::new(), Vec::new());
+    for mut config in in_memory_configs(2) {
+        (config.cluster.shards, config.shard.audit_interval) = (1, Duration::from_millis(5));
+        let store = ObservedStorage::new();
+        nodes.push(start_node(&network, config, Registry::default(), store.clone(), Clock::default()).await);
+        stores.push(store);
+    }
+    let revoke_pins = |revokes| stores.iter().for_each(|store| store.revokes_pins.store(revokes, Ordering::Relaxed));
+    let cluster = Cluster::of(nodes);
+    cluster.ready(PATIENCE).await.unwrap();
+    cluster.entity::<Tally>("a").ask(7_u64).await.unwrap();
+    let host = cluster.node().router(PATIENCE).await.unwrap().host(GroupId(0)).unwrap();
+    let has_failed = || host.scans().last().map(|last| last.has_failed);
+
+    revoke_pins(true);
+    until("a scan fails", async || has_failed() == Some(true)).await;
+    revoke_pins(false);
+    until("it is repeated", async || has_failed() == Some(false)).await;
+    assert!(cluster.replicas().await.iter().all(|replica| replica.bar.is_none() && replica.differs_from.is_empty()));
+
+    revoke_pins(true);
+    begin(&cluster, 2).await;
+    let problems = async || cluster.growth().await.unwrap().moving.unwrap().problems.concat();
+    until("the copy waits", async || problems().await.contains("the pin is revoked")).await;
+    revoke_pins(false);
+    until_layouts(&cluster, |now| now.serving == 1).await;
+    assert_eq!(cluster.entity::<Tally>("a").ask(1_u64).await.unwrap(), 8);
+    cluster.shutdown().await;
+}
+
+async fn until(reason: &str, holds: impl AsyncFn() -> bool) {
+    let wait = async {
+        while !holds().await {
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+    };
+    timeout(PATIENCE, wait).await.expect(reason);
 }

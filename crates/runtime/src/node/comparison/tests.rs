@@ -1,5 +1,6 @@
 //! Rows of a running replica are changed behind its back.
 
+use super::rounds::{Round, round};
 use crate::{
     cluster::{Cluster, Consistency, RefillError, ReplicaStatus},
     owner::ShardHost,
@@ -190,11 +191,26 @@ async fn compare_all(cluster: &Cluster) -> Vec<ReplicaStatus> {
     for node in 0..3 {
         let member = cluster.on_node(node).node().membership_of_cluster().expect("a member");
         let host = host(cluster, node, GroupId(SHARD.0)).await;
-        super::rounds::round(&member, &host).await;
+        round(&member, &host).await;
         super::compare(&member, &host).await;
         statuses.push(host.replica_status());
     }
     statuses
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn round_is_postponed_while_a_node_scans_another_shard() {
+    let cluster = start_with(Network::new(), Duration::ZERO).await;
+    cluster.entity::<Tally>("1").ask(1_u64).await.expect("acknowledged");
+    let member = cluster.on_node(0).node().membership_of_cluster().expect("a member");
+    let (first, other) = (host(&cluster, 0, GroupId(SHARD.0)).await, host(&cluster, 2, GroupId::CATALOG).await);
+    let turn = other.scans().turn().take().await;
+    assert_eq!(round(&member, &first).await, Round::Postponed);
+    assert!(!first.scans().is_running() && first.scans().last().is_none(), "the other replicas wait, too");
+    drop(turn);
+    let are_compared = async || compare_all(&cluster).await.iter().all(|status| status.compared.is_some());
+    until("all replicas are compared", are_compared).await;
+    cluster.shutdown().await;
 }
 
 /// Three nodes whose replicas all differ. That of node 0 is right.

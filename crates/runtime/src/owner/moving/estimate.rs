@@ -1,9 +1,7 @@
 //! Counts the rows that a parent has to send, ahead of the copy.
 
-use crate::{
-    owner::session::Session,
-    replica::transfer::moving::{Position, Reader},
-};
+use crate::{owner::session::Session, replica::transfer::moving::RowCount};
+use quorate_storage::Error;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -11,19 +9,30 @@ use tokio::time::{Instant, sleep};
 const REST_FACTOR: u32 = 3;
 /// The work between two rests.
 const WORK: Duration = Duration::from_millis(10);
+const RETRY_PAUSE: Duration = Duration::from_secs(60);
 
-/// Returns the number of rows that the scan will have found at its end; `None` if a row cannot be read.
-pub(super) async fn count_rows(session: &Session, from: Position) -> Option<u64> {
-    let mut reader = Reader::from(from);
-    let mut worked = Duration::ZERO;
-    while !reader.position().is_catching_up() {
-        let began = Instant::now();
-        session.machine.look_mut(|state| reader.skip(state)).ok()?;
-        worked += began.elapsed();
-        if worked >= WORK {
-            sleep(std::mem::take(&mut worked) * REST_FACTOR).await;
+/// Returns the result of [`RowCount::step`]; `None` if the scan has ended. It tries again after an error, because the
+/// store may revoke its pin.
+pub(super) async fn count_rows(session: &Session) -> Option<i64> {
+    loop {
+        match try_to_count(session).await {
+            Ok(counted) => return counted,
+            Err(error) => tracing::warn!(shard = %session.shard, %error, "the rows of a move will be counted later"),
         }
-        quorate_net::yielding::yield_now().await;
+        sleep(RETRY_PAUSE).await;
     }
-    Some(reader.position().rows)
+}
+
+async fn try_to_count(session: &Session) -> Result<Option<i64>, Error> {
+    let Some(mut count) = session.machine.look_mut(RowCount::of)? else { return Ok(None) };
+    let mut began = Instant::now();
+    loop {
+        if let Some(counted) = count.step()? {
+            return Ok(Some(counted));
+        }
+        if began.elapsed() >= WORK {
+            sleep(began.elapsed() * REST_FACTOR).await;
+            began = Instant::now();
+        }
+    }
 }

@@ -62,7 +62,7 @@ pub enum MoveAnswer {
 pub struct Progress {
     /// Number of scanned rows that the children have committed.
     pub rows: u64,
-    /// The rough number of the shard's rows; `None` until they are counted.
+    /// The rough value of `rows` at the end of the scan; `None` until they are counted.
     pub rows_estimated: Option<u64>,
     /// True if the scan of all rows has ended.
     pub is_catching_up: bool,
@@ -207,11 +207,16 @@ impl Session {
             Access::Filling => true,
         };
         let rows = outflow.as_ref().map_or(0, |outflow| outflow.position.rows);
-        let counted = outflow.as_ref().and(self.sending.rows_counted());
+        let added = self.machine.look(|state| state.overlay.rows_added());
+        let counted = outflow.as_ref().and(self.sending.rows_counted()).map(|counted| counted + added);
         let is_catching_up = outflow.is_some_and(|outflow| outflow.position.is_catching_up());
         Progress {
             rows,
-            rows_estimated: if is_catching_up { Some(rows) } else { counted.map(|counted| counted.max(rows)) },
+            rows_estimated: if is_catching_up {
+                Some(rows)
+            } else {
+                counted.map(|counted| counted.max(rows.cast_signed()).cast_unsigned())
+            },
             is_catching_up,
             backlog: backlog.unwrap_or_default(),
             is_ready: is_ready && problem.is_none(),

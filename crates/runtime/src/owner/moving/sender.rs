@@ -9,7 +9,7 @@
 use super::{
     MoveAnswer, MoveAsk,
     estimate::count_rows,
-    pace::{Pace, ROUND_BYTES_MAX},
+    pace::{OPTIONAL_BYTES_MAX, Pace, RoundSize},
 };
 use crate::{
     catalog::Move,
@@ -21,6 +21,7 @@ use crate::{
 use futures::future::{join_all, try_join_all};
 use parking_lot::Mutex;
 use quorate_entity::{EntityKey, ShardId};
+use quorate_storage::Error;
 use std::{
     collections::BTreeMap,
     sync::atomic::{AtomicBool, AtomicU64, Ordering},
@@ -33,6 +34,12 @@ use tokio::{
 
 /// Maximum size of a chunk with more than one row. A node applies nothing else of that child meanwhile.
 const CHUNK_BYTES: usize = 128 << 10;
+/// The same for a child that gets more than this in one round. It commits one chunk at a time.
+const LARGE_CHUNK_BYTES: usize = 384 << 10;
+/// Pause after a round without scanned rows that has not caught up. Changes would pile up during a longer one.
+const CHANGES_PAUSE: Duration = Duration::from_millis(1);
+/// A round of this duration shows that the last changes can be sent in time, whatever its size.
+const QUICK_ROUND: Duration = Duration::from_millis(500);
 /// Time for which a child is asked before the operator is told.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause of a parent that has caught up. It lets the changes of one entity share a round.
@@ -50,14 +57,14 @@ pub struct Sending {
     chunks: AtomicU64,
     has_caught_up: AtomicBool,
     problem: Mutex<Option<String>>,
-    rows_counted: Mutex<Option<u64>>,
+    rows_counted: Mutex<Option<i64>>,
     /// True once the children of a sealed parent have everything.
     is_finished: watch::Sender<bool>,
 }
 
 impl Sending {
-    /// True if the last round had room for all changes. Its duration does not count: a busy cluster is slow only until
-    /// its shards are sealed.
+    /// True if the last round had room for all changes, and was small or quick. The duration of a small one does not
+    /// count: a busy cluster is slow only until its shards are sealed.
     pub(super) fn has_caught_up(&self) -> bool {
         self.has_caught_up.load(Ordering::Relaxed)
     }
@@ -66,8 +73,8 @@ impl Sending {
         self.problem.lock().clone()
     }
 
-    /// The number of rows to send; `None` until they are counted.
-    pub(super) fn rows_counted(&self) -> Option<u64> {
+    /// The result of [`count_rows`]; `None` until the rows are counted.
+    pub(super) fn rows_counted(&self) -> Option<i64> {
         *self.rows_counted.lock()
     }
 
@@ -82,39 +89,55 @@ struct Sender<'a> {
     of: Move,
     reader: Reader,
     pace: Pace,
+    /// The count of the rows that clients had added ahead of the scan at the last round.
+    rows_added: i64,
+}
+
+/// A round that the children have committed.
+struct Round {
+    /// True if the children now have all changes from before the round.
+    is_complete: bool,
+    bytes: usize,
 }
 
 /// Returns when a sealed parent has sent everything.
 pub(super) async fn run(session: &Session, outflow: Outflow) {
-    let position = outflow.position.clone();
     let count = async {
         *session.sending.rows_counted.lock() = None;
-        let rows = count_rows(session, position).await;
+        let rows = count_rows(session).await;
         *session.sending.rows_counted.lock() = rows;
+        std::future::pending().await
     };
-    tokio::join!(count, send_all(session, outflow));
+    tokio::select! {
+        biased;
+        () = count => {}
+        () = send_all(session, outflow) => {}
+    }
 }
 
 async fn send_all(session: &Session, Outflow { of, position, .. }: Outflow) {
     let sending = &session.sending;
-    let mut sender = Sender { session, of, reader: Reader::from(position), pace: Pace::default() };
+    let rows_added = session.machine.look(|state| state.overlay.rows_added());
+    let mut sender = Sender { session, of, reader: Reader::from(position), pace: Pace::default(), rows_added };
     sending.has_caught_up.store(false, Ordering::Relaxed);
     *sending.problem.lock() = None;
     while !*sending.is_finished.borrow() {
         let (began, position) = (Instant::now(), sender.reader.position().clone());
         let round = sender.round().await;
-        sending.has_caught_up.store(round == Ok(true), Ordering::Relaxed);
+        let is_short = |round: &Round| round.bytes <= OPTIONAL_BYTES_MAX || began.elapsed() <= QUICK_ROUND;
+        let has_caught_up = round.as_ref().is_ok_and(|round| round.is_complete && is_short(round));
+        sending.has_caught_up.store(has_caught_up, Ordering::Relaxed);
         match round {
-            Ok(is_complete) => {
+            Ok(Round { is_complete, .. }) => {
                 *sending.problem.lock() = None;
                 if is_complete && session.access == Access::Sealed {
                     sending.is_finished.send_replace(true);
-                } else if is_complete {
+                } else if has_caught_up {
                     sleep(CAUGHT_UP_PAUSE).await;
-                } else if session.access == Access::Open && sender.reader.position().rows == position.rows {
-                    sleep(sender.pace.rest_after_changes(began.elapsed())).await;
-                } else if session.access == Access::Open {
+                } else if session.access == Access::Open && sender.reader.position().rows > position.rows {
                     sleep(sender.pace.rest_after(began.elapsed())).await;
+                } else if session.access == Access::Open {
+                    sleep(CHANGES_PAUSE).await;
                 }
             }
             Err(problem) => {
@@ -130,8 +153,8 @@ async fn send_all(session: &Session, Outflow { of, position, .. }: Outflow) {
 }
 
 impl Sender<'_> {
-    /// Returns `true` if the children now have all changes from before the call. The error is for the operator.
-    async fn round(&mut self) -> Result<bool, String> {
+    /// The error is for the operator.
+    async fn round(&mut self) -> Result<Round, String> {
         let (session, from) = (self.session, self.reader.position().clone());
         let is_sealed = session.access == Access::Sealed;
         // A copy that has caught up goes on, because its switch frees space.
@@ -141,13 +164,14 @@ impl Sender<'_> {
         {
             return Err(format!("{member} has too little disk space left for the copy"));
         }
-        let bytes_max = if is_sealed { ROUND_BYTES_MAX } else { self.pace.next_round_bytes() };
-        let (mut rows, mut is_complete) = self.read(bytes_max).await?;
+        let round = if is_sealed { RoundSize::LARGEST } else { self.pace.next_round() };
+        let (mut rows, mut is_complete) = self.read(round).await.map_err(|error| error.to_string())?;
+        let mut bytes = rows.iter().map(size).sum();
         let mut divided = Divided::new();
         let mut steps = Vec::new();
         if is_complete && let Some(first) = self.first_unsent_feed_index().await? {
             let mut below = first;
-            is_complete = self.read_feed(&mut below, bytes_max, &mut divided)?;
+            is_complete = self.read_feed(&mut below, &mut bytes, round.bytes_max, &mut divided)?;
             steps.extend((below > first).then_some(Step::FeedSent { layout: self.of.to.number, below }));
         }
         let is_last = is_complete && is_sealed;
@@ -176,23 +200,44 @@ impl Sender<'_> {
             join_all(steps.into_iter().map(|step| session.propose_step(step))).await;
             self.pace.note_commit(proposed.elapsed());
         }
-        Ok(is_complete)
+        Ok(Round { is_complete, bytes })
     }
 
-    async fn read(&mut self, bytes_max: usize) -> Result<(Vec<Row>, bool), String> {
+    /// Reads the changed rows, and then the next ones of the scan. Also returns `true` if the parent had no more.
+    async fn read(&mut self, round: RoundSize) -> Result<(Vec<Row>, bool), Error> {
+        let machine = &self.session.machine;
         let (mut rows, mut bytes) = (Vec::new(), 0);
-        self.reader.follow_first();
-        loop {
+        let has_all_changes = loop {
             let before = rows.len();
-            let (stepped, waits) =
-                self.session.machine.look_mut(|state| (self.reader.step(state, &mut rows), self.reader.waits(state)));
-            let is_complete = stepped.map_err(|error| error.to_string())?;
+            let is_last = machine.look(|state| self.reader.follow(state, &mut rows))?;
             bytes += rows[before..].iter().map(size).sum::<usize>();
-            if is_complete || bytes >= bytes_max || waits {
-                return Ok((rows, is_complete));
+            if is_last || bytes >= round.bytes_max {
+                break is_last;
             }
             quorate_net::yielding::yield_now().await;
+        };
+        if !has_all_changes || self.reader.position().is_catching_up() {
+            return Ok((rows, has_all_changes));
         }
+        let rows_added = machine.look(|state| state.overlay.rows_added());
+        // The count falls if clients delete more than they add.
+        let added = u64::try_from(rows_added - std::mem::replace(&mut self.rows_added, rows_added)).unwrap_or(0);
+        self.pace.note_writes(added, rows.len() as u64);
+        machine.look_mut(|state| self.reader.begin_scan(state))?;
+        let mut optional_bytes = 0;
+        while self.reader.is_scanning() && bytes < round.bytes_max && optional_bytes < round.optional_bytes {
+            let before = rows.len();
+            self.reader.scan(&mut rows)?;
+            let step_bytes = rows[before..].iter().map(size).sum::<usize>();
+            bytes += step_bytes;
+            if !self.pace.owes_rows() {
+                optional_bytes += step_bytes;
+            }
+            self.pace.note_scanned((rows.len() - before) as u64);
+            quorate_net::yielding::yield_now().await;
+        }
+        self.reader.end_scan();
+        Ok((rows, false))
     }
 
     /// `None` if the children get no rows of the feed, because it is off.
@@ -206,11 +251,17 @@ impl Sender<'_> {
         stored()
     }
 
-    /// Adds the rows of the feed from the index `next` on, and advances it. Returns `true` after the last row.
-    fn read_feed(&self, next: &mut u64, bytes_max: usize, divided: &mut Divided) -> Result<bool, String> {
-        let unreadable = |error: quorate_storage::Error| error.to_string();
-        let mut bytes = 0;
-        while bytes < bytes_max {
+    /// Adds the rows of the feed from the index `next` on, and advances it and the round's `bytes`. Returns `true` after the
+    /// last row.
+    fn read_feed(
+        &self,
+        next: &mut u64,
+        bytes: &mut usize,
+        bytes_max: usize,
+        divided: &mut Divided,
+    ) -> Result<bool, String> {
+        let unreadable = |error: Error| error.to_string();
+        loop {
             let rows = self.session.machine.look(|state| state.feed_rows(*next, FEED_STEP)).map_err(unreadable)?;
             for row in &rows {
                 let mut parts = BTreeMap::<ShardId, Vec<_>>::new();
@@ -220,14 +271,14 @@ impl Sender<'_> {
                 for (child, changes) in parts {
                     divided.entry(child).or_default().push(row.with_only(changes).map_err(unreadable)?);
                 }
-                bytes += row.size();
+                *bytes += row.size();
                 *next = row.index + 1;
             }
-            if rows.len() < FEED_STEP {
-                return Ok(true);
+            let is_last = rows.len() < FEED_STEP;
+            if is_last || *bytes >= bytes_max {
+                return Ok(is_last);
             }
         }
-        Ok(false)
     }
 
     fn divide(&self, rows: Vec<Row>, divided: &mut Divided) -> Result<(), String> {
@@ -256,12 +307,14 @@ impl Sender<'_> {
 
     /// Returns when the child has committed the rows.
     async fn send(&self, child: ShardId, rows: Vec<Row>) -> Result<(), String> {
+        let is_large = rows.iter().map(size).sum::<usize>() > LARGE_CHUNK_BYTES;
+        let chunk_bytes = if is_large { LARGE_CHUNK_BYTES } else { CHUNK_BYTES };
         let (session, mut rows) = (self.session, rows.into_iter().peekable());
         while let Some(first) = rows.next() {
             let number = session.sending.chunks.fetch_add(1, Ordering::Relaxed);
             let (id, mut bytes) = (ChunkId { session: session.number, number }, size(&first));
             let mut part = vec![first];
-            while let Some(row) = rows.next_if(|row| bytes + size(row) <= CHUNK_BYTES) {
+            while let Some(row) = rows.next_if(|row| bytes + size(row) <= chunk_bytes) {
                 bytes += size(&row);
                 part.push(row);
             }

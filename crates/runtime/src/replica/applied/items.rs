@@ -39,6 +39,7 @@ impl AppliedState {
                 let outcome = self.apply_indexed(change, Self::apply_change)?;
                 if matches!(outcome, Outcome::Changed { .. }) {
                     self.track_entity(&key);
+                    self.count_record(&key, is_new);
                     if is_new && self.registry.is_plain_value(&key) {
                         self.write_through(&key)?;
                     }

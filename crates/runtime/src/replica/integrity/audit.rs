@@ -5,17 +5,23 @@
 //! new owner does too: it checks an entity before the entity decides anything.
 //!
 //! Changed entities are checked soon, except plain values such as documents, which have no invariants. A sweep checks all
-//! stored entities again and again, a bounded number at a time.
+//! stored entities again and again, a bounded number at a time. It finds them in the store, without the lock of the
+//! applied state. It begins at a random entity, so that restarts do not keep it from reaching the last ones.
+//!
 //! This module writes nothing. A state that must be rebuilt is checked after its rebuild.
 
+use super::random_key::random_key;
 use crate::replica::{
     applied::AppliedState,
     machine::ShardMachine,
     registry::{
         EntityType, State,
-        app_code::{Code, under_lock},
+        app_code::{Code, hand_off, under_lock},
     },
-    rows::{RowKind, keys},
+    rows::{
+        RowKind, keys,
+        scan::{Pairs, Scan},
+    },
 };
 use parking_lot::Mutex;
 use quorate_entity::{EntityKey, ShardId};
@@ -30,8 +36,8 @@ use std::{
 const CHANGED_MAX: usize = 4096;
 /// Maximum number of frozen entities that are listed, per shard. Further ones are found at their next command.
 const FROZEN_MAX: usize = 4096;
-/// Number of stored entities read at once.
-const SCAN_STEP: usize = 32;
+/// One call of the sweep reads no further entities once their stored rows have this size.
+const SWEEP_BYTES_MAX: usize = 256 << 10;
 
 /// An entity whose state violates its invariants.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,8 +58,8 @@ pub struct Auditor {
     frozen: Mutex<BTreeMap<EntityKey, Broken>>,
     /// Number of frozen entities. If it is 0, a command needs no further check.
     frozen_count: AtomicUsize,
-    /// The position of the sweep: a key of the applied state. Empty at the beginning.
-    cursor: Mutex<Vec<u8>>,
+    /// The position of the sweep: `None` before its first step.
+    sweep: Mutex<Option<Scan>>,
 }
 
 impl Auditor {
@@ -73,7 +79,6 @@ impl Auditor {
         self.changed.lock().clear();
         self.frozen.lock().clear();
         self.frozen_count.store(0, Ordering::Release);
-        self.cursor.lock().clear();
     }
 
     fn take_changed(&self, limit: usize) -> Vec<EntityKey> {
@@ -154,21 +159,34 @@ impl ShardMachine {
 
     /// Checks about `limit` stored entities, and remembers where to continue.
     pub fn audit_stored(&self, limit: usize) -> Result<(), Error> {
-        let mut looked_at = 0;
-        while looked_at < limit {
-            let start = self.auditor().cursor.lock().clone();
-            let start = if start.is_empty() { RowKind::Entity.prefix().to_vec() } else { start };
-            let rows = self.look(|state| state.overlay.scan(&start, RowKind::Entity.end(), SCAN_STEP))?;
-            let Some((last, _)) = rows.last() else {
-                // Start at the beginning the next time.
-                self.auditor().cursor.lock().clear();
-                return Ok(());
-            };
-            *self.auditor().cursor.lock() = [last.as_slice(), &[0]].concat();
+        let (mut looked_at, mut bytes) = (0, 0);
+        while looked_at < limit && bytes < SWEEP_BYTES_MAX {
+            // The store may have to pass any number of deleted rows.
+            let rows = hand_off(|| self.next_stored())?;
+            if rows.is_empty() {
+                break;
+            }
             looked_at += rows.len();
+            bytes += rows.iter().map(|(_, record)| record.len()).sum::<usize>();
             rows.iter().filter_map(|(key, _)| keys::parse_entity(key)).try_for_each(|key| self.audit(&key))?;
         }
         Ok(())
+    }
+
+    /// The next records of the sweep, in their stored form. None at its end, after which it begins again.
+    fn next_stored(&self) -> Result<Pairs, Error> {
+        let stored = self.look(|state| state.overlay.without_changes());
+        let (first, end) = (RowKind::Entity.prefix(), RowKind::Entity.end());
+        let mut sweep = self.auditor().sweep.lock();
+        let scan = match &mut *sweep {
+            Some(scan) => scan,
+            None => sweep.insert(Scan::from(&random_key(&stored, RowKind::Entity, &mut rand::rng())?)),
+        };
+        let rows = scan.step(|start, limit| stored.scan_as_stored(start, end, limit))?;
+        if rows.is_empty() {
+            *scan = Scan::from(first);
+        }
+        Ok(rows)
     }
 
     fn audit(&self, key: &EntityKey) -> Result<(), Error> {
@@ -190,3 +208,6 @@ impl ShardMachine {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests;

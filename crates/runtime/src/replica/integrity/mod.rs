@@ -2,6 +2,7 @@
 
 pub mod audit;
 pub mod digest;
+mod random_key;
 pub mod running_hash;
 pub mod samples;
 pub mod standing;

@@ -3,7 +3,10 @@
 //! A count is stored among the rows of its entity type. So it is written, sent, dropped and rebuilt together with them.
 
 use crate::{
-    replica::{applied::AppliedState, rows::keys},
+    replica::{
+        applied::AppliedState,
+        rows::{keys, scan::Pairs},
+    },
     request::Unavailable,
 };
 use quorate_entity::Row;
@@ -18,23 +21,33 @@ pub struct CountChange {
     change: i64,
 }
 
+/// Values of a counted list with their numbers of rows, sorted by their bytes: those that begin with `prefix` and come
+/// after `after`. A value without rows is left out. `scan` reads a range of list rows.
+pub fn read_counts<E>(
+    (entity_type, list): (&str, &str),
+    prefix: &str,
+    after: Option<&str>,
+    scan: impl FnOnce(&[u8], &[u8]) -> Result<Pairs, E>,
+) -> Result<Vec<(String, u64)>, E> {
+    let (all, first) = (keys::count(entity_type, list, ""), keys::count(entity_type, list, prefix).into_vec());
+    // No UTF-8 text contains 0xff.
+    let end = [first.as_slice(), &[0xff]].concat();
+    let after = after.map(|after| keys::after(&keys::count(entity_type, list, after)));
+    let found = scan(&first.max(after.unwrap_or_default()), &end)?;
+    let of = |key: &[u8]| String::from_utf8_lossy(&key[all.len()..]).into_owned();
+    Ok(found.iter().map(|(key, count)| (of(key), parse(count))).collect())
+}
+
 impl AppliedState {
-    /// Up to `limit` values of a counted list with their numbers of rows, sorted by their bytes: those that begin with
-    /// `prefix` and come after `after`. A value without rows is left out.
+    /// Up to `limit` results of [`read_counts`].
     pub fn counts(
         &mut self,
-        (entity_type, list): (&str, &str),
+        list: (&str, &str),
         prefix: &str,
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<(String, u64)>, Error> {
-        let (all, first) = (keys::count(entity_type, list, ""), keys::count(entity_type, list, prefix).into_vec());
-        // No UTF-8 text contains 0xff.
-        let end = [first.as_slice(), &[0xff]].concat();
-        let after = after.map(|after| keys::after(&keys::count(entity_type, list, after)));
-        let found = self.scan_rows(&first.max(after.unwrap_or_default()), &end, limit)?;
-        let of = |key: &[u8]| String::from_utf8_lossy(&key[all.len()..]).into_owned();
-        Ok(found.iter().map(|(key, count)| (of(key), parse(count))).collect())
+        read_counts(list, prefix, after, |start, end| self.scan_rows(start, end, limit))
     }
 
     /// Notes that a row was added (`change` is 1) or removed (-1).

@@ -11,13 +11,16 @@
 
 mod counts;
 mod indexes;
+mod rebuild;
 mod rows;
 mod unlisted;
+mod unlocked;
 
 use crate::request::{Consistency, StoredState, Unavailable};
 use quorate_entity::{GroupId, NodeId, Place};
 use serde::{Deserialize, Serialize};
 
+pub use counts::read_counts;
 pub use indexes::{IndexRow, IndexSet, IndexStep, IndexWalk, Indexes};
 pub use rows::{UnwrittenRows, Versions, of};
 pub use unlisted::Unlisted;

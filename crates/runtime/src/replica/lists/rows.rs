@@ -1,5 +1,4 @@
-//! The rows of a shard's lists. They are updated before a list is read and before a checkpoint, and rebuilt if another
-//! version wrote them.
+//! The rows of a shard's lists. They are updated before a list is read and before a checkpoint.
 
 use super::{ListEntry, ListPart, ListQuery, Room, counts::CountChange};
 use crate::{
@@ -7,20 +6,17 @@ use crate::{
         applied::AppliedState,
         registry::{
             EntityType, State,
-            app_code::{Code, hand_off, under_lock},
+            app_code::{Code, under_lock},
         },
-        rows::{encode, keys},
+        rows::keys,
     },
     request::{StoredState, Unavailable},
 };
 use bytes::Bytes;
 use quorate_entity::{__private::RowBuffer, EntityKey, Place, Row, Versioned};
 use quorate_net::__private::supervision::guard;
-use quorate_storage::{Error, Write};
+use quorate_storage::Error;
 use std::{collections::BTreeMap, sync::Arc};
-
-/// Number of entities or rows read at once during a rebuild.
-const STEP: usize = 256;
 
 /// The version of the stored list rows, by entity type. If a type is missing, its rows are incomplete or there are
 /// none.
@@ -195,90 +191,6 @@ impl AppliedState {
             (Some(registered), Some(state)) => Ok((entity.version, registered.save_listed(state).ok())),
             _ => Ok((entity.version, None)),
         })
-    }
-
-    /// Checks the versions of all rows, and rebuilds those of another version. A rebuild reads all entities of the
-    /// type.
-    pub fn open_lists(&mut self) -> Result<(), Error> {
-        let stored: Versions = self.overlay.value(keys::LISTS)?.unwrap_or_default();
-        self.lists.clone_from(&stored);
-        let registry = self.registry.clone();
-        for entity_type in registry.entity_types().filter(|entity_type| entity_type.lists_version() > 0) {
-            let (name, version) = (entity_type.name(), entity_type.lists_version());
-            if stored.get(name) != Some(&version) {
-                self.rebuild_rows(entity_type)?;
-                self.lists.insert(name.to_owned(), version);
-            }
-        }
-        let known = |name: &String| registry.entity_type(name).is_some_and(|found| found.lists_version() > 0);
-        self.lists.retain(|name, _| known(name));
-        // The versions are written with the next checkpoint. Until then, the stored ones remain true.
-        self.lists_changed = self.lists != stored;
-        Ok(())
-    }
-
-    fn rebuild_rows(&mut self, entity_type: &Arc<dyn EntityType>) -> Result<(), Error> {
-        let name = entity_type.name();
-        let (entities, rows) = (keys::entities_of(name), keys::rows_of(name));
-        let is_empty = |(start, end): &(Vec<u8>, Vec<u8>)| Ok::<_, Error>(self.overlay.scan(start, end, 1)?.is_empty());
-        if is_empty(&entities)? && is_empty(&rows)? {
-            return Ok(());
-        }
-        tracing::info!(group = self.overlay.group().0, entity_type = name, "rebuilding the rows of its lists");
-        // Forget the version first, so that an interrupted rebuild does not look complete.
-        self.lists.remove(name);
-        self.overlay.local().put(keys::LISTS, encode(&self.lists)?);
-        hand_off(|| {
-            self.write_now()?;
-            self.drop_rows(rows)?;
-            self.add_rows(entity_type, entities)
-        })
-    }
-
-    fn drop_rows(&mut self, (start, end): (Vec<u8>, Vec<u8>)) -> Result<(), Error> {
-        loop {
-            let rows = self.overlay.scan(&start, &end, STEP)?;
-            if rows.is_empty() {
-                return Ok(());
-            }
-            rows.into_iter().for_each(|(key, _)| self.overlay.local().delete(key));
-            self.write_now()?;
-        }
-    }
-
-    fn add_rows(
-        &mut self,
-        entity_type: &Arc<dyn EntityType>,
-        (mut start, end): (Vec<u8>, Vec<u8>),
-    ) -> Result<(), Error> {
-        loop {
-            let found = self.overlay.scan(&start, &end, STEP)?;
-            let Some((last, _)) = found.last() else { return Ok(()) };
-            start = [last.as_slice(), &[0]].concat();
-            for (key, _) in &found {
-                let id = keys::parse_entity_of(entity_type.name(), key);
-                let key = id.and_then(|id| EntityKey::new(entity_type.name(), id).ok());
-                let Some(key) = key else { continue };
-                let rows = self.with_entity(&key, |entity| {
-                    let state = entity.state.as_ref().ok_or(entity.has_unknown_event);
-                    Ok(state.map(|state| of(entity_type, &key, entity.version, state)))
-                })?;
-                match rows {
-                    Ok(rows) => self.set_rows(&key, &[], rows),
-                    Err(has_unknown_event) => self.rows_are_wrong(&key, has_unknown_event),
-                }
-            }
-            self.write_now()?;
-        }
-    }
-
-    /// Writes all changes and waits for that. Use it only before the replica applies entries.
-    fn write_now(&mut self) -> Result<(), Error> {
-        self.write_count();
-        let changes = self.overlay.begin_checkpoint();
-        let written = self.overlay.storage().write_blocking(Write::from(changes));
-        self.overlay.flushed();
-        written
     }
 }
 

@@ -1,10 +1,11 @@
 use super::rows::Versions;
 use crate::{
     replica::{
-        Registry,
+        Registry, ShardMachine,
         applied::{AppliedState, tests::checkpoint},
         entry::{Change, Item, Outcome},
         lists::*,
+        observed_storage::ObservedStorage,
         rows::keys,
     },
     request::{CausalChain, Cause},
@@ -12,7 +13,10 @@ use crate::{
 use proptest::{collection::vec, prelude::*};
 use quorate_entity::{Context, Decision, Effect, Entity, EntityKey, Row, encode_event};
 use quorate_storage::{MemoryStorage, Storage};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
+};
 
 /// An entity with an age and a colour. `V` is the version of its lists.
 struct Balloon<const V: u16>;
@@ -176,6 +180,43 @@ fn lists_that_an_older_build_wrote_are_written_anew() {
     assert_eq!(walk(&mut back, query(&[("colour", "7")], 100), 100).len(), 600, "and back");
     checkpoint(&mut back);
     assert_eq!(open(&disk, registry::<1>()).lists, Versions::from([("balloon".to_owned(), 1)]));
+}
+
+#[test]
+fn rebuild_scans_each_row_once_and_writes_in_large_bounded_parts() {
+    let observed = ObservedStorage::new();
+    let disk: Arc<dyn Storage> = observed.clone();
+    let mut state = open(&disk, registry::<1>());
+    (0..3000).for_each(|at| paint(&mut state, &format!("a{at}"), (at, 7)));
+    checkpoint(&mut state);
+    observed.writes.store(0, Ordering::Relaxed);
+    observed.scans.lock().clear();
+    let state = open(&disk, registry::<2>());
+    let (writes, mut starts) = (observed.writes.load(Ordering::Relaxed), observed.scans.lock().clone());
+    // The old rows and the new ones have about 200 KB each.
+    assert!((6..=14).contains(&writes), "{writes}");
+    starts.retain(|start| start[keys::prefix(GroupId(3), 0).len()] == b'l');
+    assert!(starts.len() > 40 && starts.is_sorted_by(|one, next| one < next), "each scan continues the last one");
+    assert_eq!(rows(&state), 6000);
+}
+
+#[test]
+fn service_scans_a_list_without_the_lock_and_again_after_a_checkpoint() {
+    let observed = ObservedStorage::new();
+    let machine = ShardMachine::open(GroupId(3), observed.clone(), registry::<1>(), 100).expect("opens");
+    machine.look_mut(|state| paint(state, "a", (5, 7)));
+    let other = machine.clone();
+    // The first scan has the old row among its changes, and finds the new one in the store.
+    *observed.before_scan.lock() = Some(Box::new(move || {
+        other.look_mut(|state| {
+            paint(state, "a", (2, 7));
+            checkpoint(state);
+        });
+    }));
+    let list = keys::list("balloon", "all", "");
+    let end = keys::place(&list, u64::MAX, "");
+    let found = machine.scan_rows("balloon", (&list, &end), 10).expect("readable").expect("whole");
+    assert_eq!(found.iter().map(|(key, _)| keys::parse_place(&list, key)).collect::<Vec<_>>(), [Some((2, "a"))]);
 }
 
 #[test]

@@ -1,12 +1,16 @@
 //! A write-back cache over the state store: changes since the last checkpoint are in memory, the rest is on disk.
 
 mod changes;
+mod detached;
 pub mod first_event;
 mod order;
 mod pages;
+mod row_counter;
 mod spare;
 
-use super::{RowKind, decode, keys};
+pub use row_counter::RowCounter;
+
+use super::{RowKind, decode, keys, scan::Pairs};
 use crate::replica::integrity::running_hash::RunningHash;
 use bytes::Bytes;
 use changes::{Change, Changes, Checkpoint};
@@ -27,6 +31,8 @@ pub struct Overlay {
     dirty: Changes,
     /// Changes submitted to the store. They may not be durable or readable there yet.
     flushing: Option<Arc<Changes>>,
+    /// Number of checkpoints that have begun.
+    checkpoints: u64,
     /// Exists during a move.
     tracked: Option<Tracked>,
 }
@@ -36,6 +42,7 @@ struct Tracked {
     /// The first bytes of the keys that a [`Writer`] adds.
     kinds: &'static [u8],
     keys: Vec<Bytes>,
+    counter: RowCounter,
 }
 
 /// Changes rows: see [`Overlay::replicated`] and [`Overlay::local`].
@@ -60,15 +67,16 @@ impl Writer<'_> {
         if let Some(running_hash) = &mut self.running_hash {
             running_hash.delete(key.as_ref());
         }
-        self.track(key.as_ref());
+        self.track(key.as_ref(), -1);
         self.changes.delete(key.as_ref());
     }
 
-    fn track(&mut self, key: &[u8]) {
-        if let (Some(tracked), [kind, ..]) = (&mut self.tracked, key)
-            && tracked.kinds.contains(kind)
-        {
-            tracked.keys.push(Bytes::copy_from_slice(key));
+    fn track(&mut self, key: &[u8], rows_added: i64) {
+        if let (Some(tracked), [kind, ..]) = (&mut self.tracked, key) {
+            tracked.counter.add(key, rows_added);
+            if tracked.kinds.contains(kind) {
+                tracked.keys.push(Bytes::copy_from_slice(key));
+            }
         }
     }
 
@@ -78,7 +86,7 @@ impl Writer<'_> {
         if let Some(running_hash) = &mut self.running_hash {
             running_hash.put(key, value);
         }
-        self.track(key);
+        self.track(key, 1);
         self.changes.set(key, Some(value), is_new);
     }
 }
@@ -101,6 +109,7 @@ impl Overlay {
             dirty: Changes::new(&prefix),
             prefix,
             flushing: None,
+            checkpoints: 0,
             tracked: None,
         }
     }
@@ -118,6 +127,7 @@ impl Overlay {
             dirty: self.dirty.clone(),
             // The store may contain some of these changes already. They replace the same rows, so that does not show.
             flushing: self.flushing.clone(),
+            checkpoints: self.checkpoints,
             tracked: None,
         }
     }
@@ -155,7 +165,18 @@ impl Overlay {
 
     /// Tracks the changes of the replicated rows whose keys begin with one of these bytes. `None` ends the tracking.
     pub fn set_tracking(&mut self, kinds: Option<&'static [u8]>) {
-        self.tracked = kinds.map(|kinds| Tracked { kinds, keys: self.take_tracked() });
+        let counter = self.row_counter_mut().map(std::mem::take).unwrap_or_default();
+        self.tracked = kinds.map(|kinds| Tracked { kinds, keys: self.take_tracked(), counter });
+    }
+
+    /// Exists while changes are tracked. It counts every write of a replicated row as a new row.
+    pub(crate) fn row_counter_mut(&mut self) -> Option<&mut RowCounter> {
+        self.tracked.as_mut().map(|tracked| &mut tracked.counter)
+    }
+
+    /// See [`RowCounter::added`].
+    pub(crate) fn rows_added(&self) -> i64 {
+        self.tracked.as_ref().map_or(0, |tracked| tracked.counter.added())
     }
 
     pub fn is_tracking(&self) -> bool {
@@ -205,32 +226,27 @@ impl Overlay {
 
     /// Up to `limit` pairs with `start <= key < end`, in key order.
     pub fn scan(&self, start: &[u8], end: &[u8], limit: usize) -> Result<Vec<(Vec<u8>, Bytes)>, Error> {
-        if start >= end || limit == 0 {
-            return Ok(Vec::new());
-        }
-        let changes = self.changes(start, end, limit);
-        // Each deletion may hide one stored pair, so read one more for each.
-        let deletions = changes.iter().filter(|(_, change)| change.is_none()).count();
-        let stored = self.reads.scan(&self.full(start), &self.full(end), limit + deletions)?;
-        // Each value, and whether it comes from the store.
-        let mut merged: BTreeMap<Vec<u8>, (Bytes, bool)> =
-            stored.into_iter().map(|(k, v)| (k[self.prefix.len()..].to_vec(), (v, true))).collect();
-        for (key, change) in changes {
-            match change {
-                Some(value) => merged.insert(key, (value, false)),
-                None => merged.remove(&*key),
-            };
-        }
-        let rows = merged.into_iter().take(limit).map(|(key, (value, is_stored))| -> Result<_, Error> {
+        let merged = merge((&*self.reads, &self.prefix), (start, end), limit, self.changes(start, end, limit))?;
+        let rows = merged.map(|(key, (value, is_stored))| -> Result<_, Error> {
             let value = if is_stored { self.whole_row(&key, value)? } else { value };
             Ok((key, value))
         });
         rows.collect()
     }
 
+    /// Like [`Overlay::scan`], but cheaper, for callers that need only the keys. A value may be a
+    /// [difference](first_event).
+    pub(crate) fn scan_as_stored(&self, start: &[u8], end: &[u8], limit: usize) -> Result<Pairs, Error> {
+        let merged = merge((&*self.reads, &self.prefix), (start, end), limit, self.changes(start, end, limit))?;
+        Ok(merged.map(|(key, (value, _))| (key, value)).collect())
+    }
+
     /// Changes in a range, in key order. If there are two changes of a key, the newer one. Ends at the `limit`-th
     /// change that is not a deletion: later ones cannot be among the first `limit` pairs.
     fn changes(&self, start: &[u8], end: &[u8], limit: usize) -> Vec<StateChange> {
+        if start >= end || limit == 0 {
+            return Vec::new();
+        }
         let (older, newer) =
             (self.flushing.as_ref().map(|flushing| flushing.walk(start, end)), self.dirty.walk(start, end));
         let mut older = older.iter().flat_map(|older| older.rows()).peekable();
@@ -258,6 +274,7 @@ impl Overlay {
     /// Takes the changes out for one atomic write. Call [`Overlay::flushed`] before the next call.
     pub fn begin_checkpoint(&mut self) -> Box<dyn StateChanges> {
         assert!(self.flushing.is_none(), "one flush at a time");
+        self.checkpoints += 1;
         let mut checkpoint = Checkpoint::of(self.flushing.insert(Arc::new(self.dirty.take())).clone());
         self.subtract_first_events(&mut checkpoint);
         Box::new(checkpoint)
@@ -280,10 +297,30 @@ impl Overlay {
     fn whole_row(&self, key: &[u8], stored: Bytes) -> Result<Bytes, Error> {
         first_event::whole_row(&*self.reads, &self.prefix, key, stored)
     }
+}
 
-    fn full(&self, key: &[u8]) -> Vec<u8> {
-        [&self.prefix, key].concat()
+/// The first `limit` rows of a range, from the store and from the result of [`Overlay::changes`]. Each has its value, and
+/// `true` if that comes from the store.
+fn merge(
+    (store, prefix): (&dyn StateRead, &[u8]),
+    (start, end): (&[u8], &[u8]),
+    limit: usize,
+    changes: Vec<StateChange>,
+) -> Result<impl Iterator<Item = (Vec<u8>, (Bytes, bool))> + use<>, Error> {
+    let mut merged = BTreeMap::new();
+    if start < end && limit > 0 {
+        // Each deletion may hide one stored pair, so read one more for each.
+        let deletions = changes.iter().filter(|(_, change)| change.is_none()).count();
+        let stored = store.scan(&[prefix, start].concat(), &[prefix, end].concat(), limit + deletions)?;
+        merged = stored.into_iter().map(|(key, value)| (key[prefix.len()..].to_vec(), (value, true))).collect();
     }
+    for (key, change) in changes {
+        match change {
+            Some(value) => merged.insert(key, (value, false)),
+            None => merged.remove(&*key),
+        };
+    }
+    Ok(merged.into_iter().take(limit))
 }
 
 pub fn read_generation(storage: &dyn Storage, group: GroupId) -> Result<u32, Error> {
@@ -297,6 +334,12 @@ mod tests {
     use super::*;
     use proptest::{collection::vec, prelude::*};
     use quorate_storage::MemoryStorage;
+
+    impl Overlay {
+        pub(super) fn full(&self, key: &[u8]) -> Vec<u8> {
+            [&self.prefix, key].concat()
+        }
+    }
 
     /// Keys with two different first bytes.
     fn key(key: u8) -> Vec<u8> {

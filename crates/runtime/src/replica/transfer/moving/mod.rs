@@ -10,6 +10,7 @@
 //! parent has sent its last key.
 
 mod child;
+mod count;
 mod inheritance;
 mod parent;
 mod reader;
@@ -17,6 +18,7 @@ mod reader;
 mod tests;
 
 pub use child::{Chunk, ChunkId};
+pub use count::RowCount;
 pub use parent::Outflow;
 pub use reader::{Position, Reader, Receiver, size};
 
@@ -99,7 +101,7 @@ impl Moving {
 impl AppliedState {
     pub(in crate::replica) fn load_moving(&mut self) -> Result<(), Error> {
         let outflow: Option<Outflow> = self.overlay.value(keys::OUTFLOW)?;
-        self.overlay.set_tracking(outflow.as_ref().and_then(Outflow::tracked_kinds));
+        self.track_for(outflow.as_ref());
         let intake = self.stored_intake()?;
         let effects = if intake.is_some() { self.overlay.scan_all(RowKind::Outbox)? } else { Vec::new() };
         self.moving = Moving { outflow, intake, effects: effects.into_iter().map(|(key, _)| key).collect() };

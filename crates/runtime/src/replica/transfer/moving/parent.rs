@@ -46,6 +46,22 @@ impl AppliedState {
         }
     }
 
+    /// Counts the record of an entity that has just changed, if it is new or erased.
+    pub(in crate::replica) fn count_record(&mut self, key: &EntityKey, is_new: bool) {
+        if let Some(counter) = self.overlay.row_counter_mut() {
+            let exists = self.entities.get(key).is_some_and(|entity| entity.version > 0);
+            counter.add(&keys::entity(key), i64::from(exists) - i64::from(!is_new));
+        }
+    }
+
+    /// Tracks the changes behind the stored position, and counts the rows that are added ahead of it.
+    pub(super) fn track_for(&mut self, outflow: Option<&Outflow>) {
+        self.overlay.set_tracking(outflow.and_then(Outflow::tracked_kinds));
+        if let Some((counter, outflow)) = self.overlay.row_counter_mut().zip(outflow) {
+            counter.set_ranges(outflow.position.ranges_ahead());
+        }
+    }
+
     /// Writes the keys that the present entry has changed.
     pub(in crate::replica) fn write_tracked(&mut self, index: u64) -> Result<(), Error> {
         for (part, changed) in (0..).zip(self.overlay.take_tracked().chunks(KEYS_PER_ROW)) {
@@ -121,7 +137,7 @@ impl AppliedState {
 
     fn store_outflow(&mut self, outflow: Outflow) -> Result<(), Error> {
         self.overlay.replicated().put(keys::OUTFLOW, encode(&outflow)?);
-        self.overlay.set_tracking(outflow.tracked_kinds());
+        self.track_for(Some(&outflow));
         self.moving.outflow = Some(outflow);
         Ok(())
     }

@@ -5,6 +5,9 @@
 //!
 //! The keys of a range are tracked only once the stored position has reached that range, and the scan waits for that.
 //!
+//! The scan reads a pin, without the lock of the applied state, because it may pass any number of deleted rows. A pin
+//! serves for one turn in one range, so it is never older than a tracked key that was left to the scan.
+//!
 //! An entity's record follows the events that it counts, because a child folds those if it cannot use the record's state.
 
 use super::{Outflow, Row};
@@ -14,7 +17,7 @@ use crate::replica::{
         dead_letters::{self, DeadLetter},
         without_state,
     },
-    rows::{InMove, RowKind, decode, encode, keys, wrong_row},
+    rows::{InMove, RowKind, decode, encode, keys, overlay::Overlay, wrong_row},
     transfer::backup::Pairs,
 };
 use bytes::Bytes;
@@ -23,6 +26,7 @@ use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::Range,
     sync::LazyLock,
 };
 
@@ -39,7 +43,7 @@ static SCANNED: LazyLock<Vec<RowKind>> = LazyLock::new(|| {
 });
 /// The first bytes of those kinds, but for the first one. The definitions of indexes and the records are always tracked.
 static TRACKED: LazyLock<Vec<u8>> = LazyLock::new(|| SCANNED[1..].iter().map(|kind| kind.prefix()[0]).collect());
-/// Maximum number of rows in one step. The shard applies nothing meanwhile.
+/// Maximum number of rows in one step. The shard applies nothing during a step of the tracked keys.
 const STEP_ROWS: usize = 128;
 /// The size of the rows that one step aims at, in bytes.
 const STEP_BYTES: usize = 128 << 10;
@@ -69,8 +73,8 @@ pub enum Receiver {
 pub struct Reader {
     /// All rows before it have been returned.
     position: Position,
-    /// False while it is the scan's turn.
-    is_following: bool,
+    /// Exists while it is the scan's turn.
+    pinned: Option<Overlay>,
     /// The tracked keys that have not been returned yet.
     page: Option<Page>,
     /// Number of rows for the next step of the scan. It follows their size.
@@ -102,6 +106,19 @@ impl Position {
     /// The first bytes of the keys in the ranges that the scan has reached.
     pub(super) fn tracked_kinds(&self) -> &'static [u8] {
         &TRACKED[..range_of(&self.scan).unwrap_or(TRACKED.len())]
+    }
+
+    /// The keys that the scan has yet to reach, with those of the records.
+    pub(super) fn ranges_ahead(&self) -> Vec<Range<Vec<u8>>> {
+        let mut ranges = Vec::new();
+        for kind in &SCANNED[range_of(&self.scan).unwrap_or(SCANNED.len())..] {
+            let start = if kind.has(&self.scan) { &self.scan } else { kind.prefix() };
+            ranges.push(start.to_vec()..kind.end().to_vec());
+            if *kind == RowKind::Event {
+                ranges.push(record_key(start)..RowKind::Entity.end().to_vec());
+            }
+        }
+        ranges
     }
 
     /// True if the scan has yet to reach this key.
@@ -138,16 +155,11 @@ impl Receiver {
 
 impl Reader {
     pub fn from(position: Position) -> Self {
-        Self { position, is_following: true, page: None, step_rows: 4 }
+        Self { position, pinned: None, page: None, step_rows: 4 }
     }
 
     pub fn position(&self) -> &Position {
         &self.position
-    }
-
-    /// Makes the scan wait until the tracked keys are read.
-    pub fn follow_first(&mut self) {
-        self.is_following = true;
     }
 
     /// True if the scan cannot go on until its position is stored.
@@ -156,49 +168,65 @@ impl Reader {
         stored.len() < self.position.tracked_kinds().len()
     }
 
-    /// Adds the next rows. Returns `true` if the parent had no further rows when the last of them were found.
-    pub fn step(&mut self, state: &mut AppliedState, rows: &mut Vec<Row>) -> Result<bool, Error> {
-        match range_of(&self.position.scan).filter(|_| !self.is_following) {
-            Some(_) if self.waits(state) => Ok(false),
-            Some(range) => self.scan(state, range, rows).map(|()| false),
-            None => {
-                self.is_following = !self.follow(state, rows)?;
-                Ok(!self.is_following && self.position.is_catching_up())
-            }
+    /// Begins a turn of the scan, unless that has ended or [waits](Reader::waits). Call it after the last tracked key.
+    pub fn begin_scan(&mut self, state: &mut AppliedState) -> Result<(), Error> {
+        if !self.position.is_catching_up() && !self.waits(state) {
+            // This writes the records of the entities that have changed.
+            state.settle()?;
+            self.pinned = Some(state.overlay.pin());
         }
-    }
-
-    /// Passes the next rows of the scan, and only counts them.
-    pub fn skip(&mut self, state: &mut AppliedState) -> Result<(), Error> {
-        range_of(&self.position.scan).map_or(Ok(()), |range| self.scan(state, range, &mut Vec::new()))
-    }
-
-    fn scan(&mut self, state: &mut AppliedState, range: usize, rows: &mut Vec<Row>) -> Result<(), Error> {
-        // This writes the records of the entities that have changed.
-        state.settle()?;
-        let (from, before) = (&self.position.scan, rows.len());
-        let found = state.overlay.scan(from, SCANNED[range].end(), self.step_rows)?;
-        let last = found.last().map(|(last, _)| last.clone());
-        for (key, value) in found {
-            rows.push(state.portable(key, Some(value))?);
-        }
-        if from.starts_with(RowKind::Event.prefix()) {
-            // The history of the last entity may go on.
-            let end = last.as_deref().map_or(RowKind::Entity.end().to_vec(), record_key);
-            for (key, record) in state.overlay.scan(&record_key(from), &end, usize::MAX / 2)? {
-                rows.push(record_row(key, Some(record))?);
-            }
-        }
-        let bytes: usize = rows[before..].iter().map(size).sum();
-        self.step_rows = (self.step_rows * STEP_BYTES / bytes.max(1)).clamp(1, STEP_ROWS.min(self.step_rows * 4));
-        let next_range = SCANNED.get(range + 1).map_or(keys::END, |kind| kind.prefix());
-        self.position.scan = last.map_or(next_range.to_vec(), |last| keys::after(&last));
-        self.position.rows += (rows.len() - before) as u64;
         Ok(())
     }
 
-    /// Returns `true` after the last tracked key.
-    fn follow(&mut self, state: &AppliedState, rows: &mut Vec<Row>) -> Result<bool, Error> {
+    pub fn is_scanning(&self) -> bool {
+        self.pinned.is_some()
+    }
+
+    /// Ends the scan's turn, and frees the files of its pin.
+    pub fn end_scan(&mut self) {
+        self.pinned = None;
+    }
+
+    /// Adds the next rows of the scan, if it is its turn. The turn ends with a range.
+    pub fn scan(&mut self, rows: &mut Vec<Row>) -> Result<(), Error> {
+        let Some((pinned, range)) = self.pinned.as_ref().zip(range_of(&self.position.scan)) else { return Ok(()) };
+        let (from, before) = (&self.position.scan, rows.len());
+        let mut found = pinned.scan(from, SCANNED[range].end(), self.step_rows)?;
+        let mut next = found.last().map(|(last, _)| keys::after(last));
+        let mut records = Vec::new();
+        if SCANNED[range] == RowKind::Event {
+            // The history of the last entity may go on.
+            let end = next.as_deref().map_or(RowKind::Entity.end().to_vec(), record_key);
+            records = pinned.scan(&record_key(from), &end, self.step_rows + 1)?;
+            // Any number of entities may have deleted all their events.
+            if records.len() > self.step_rows
+                && let Some((key, _)) = records.pop()
+            {
+                let history = keys::history(&keys::parse_entity(&key).ok_or_else(|| unreadable(&key))?, 0).into_vec();
+                found.retain(|(event, _)| *event < history);
+                next = Some(history);
+            }
+        }
+        for (key, value) in found {
+            rows.push(portable(pinned, key, Some(value))?);
+        }
+        for (key, record) in records {
+            rows.push(record_row(key, Some(record))?);
+        }
+        let bytes: usize = rows[before..].iter().map(size).sum();
+        self.step_rows = (self.step_rows * STEP_BYTES / bytes.max(1)).clamp(1, STEP_ROWS.min(self.step_rows * 4));
+        self.position.rows += (rows.len() - before) as u64;
+        if next.is_none() {
+            self.end_scan();
+        }
+        let next_range = SCANNED.get(range + 1).map_or(keys::END, |kind| kind.prefix());
+        self.position.scan = next.unwrap_or_else(|| next_range.to_vec());
+        Ok(())
+    }
+
+    /// Adds the rows of the next tracked keys. Returns `true` after the last one.
+    pub fn follow(&mut self, state: &AppliedState, rows: &mut Vec<Row>) -> Result<bool, Error> {
+        self.end_scan();
         let mut page = match self.page.take() {
             Some(page) => page,
             None => Page::of(
@@ -211,7 +239,7 @@ impl Reader {
             let row = if let Some(key) = page.keys.pop_first() {
                 match state.overlay.get(&key)? {
                     Some(_) if self.position.will_scan(&key) => continue,
-                    value => state.portable(key, value)?,
+                    value => portable(&state.overlay, key, value)?,
                 }
             } else if let Some((entity, tracked)) = page.records.pop_first() {
                 // If the entity is erased later, it is tracked again.
@@ -265,21 +293,21 @@ impl AppliedState {
         let index = first.first().and_then(|(key, _)| keys::parse_tracked(key));
         Ok(index.map_or(0, |index| self.next_index().saturating_sub(index)))
     }
+}
 
-    /// A row in the form that a child takes.
-    fn portable(&self, key: Vec<u8>, value: Option<Bytes>) -> Result<Row, Error> {
-        let value = match (RowKind::of(&key), value) {
-            // Its value is a position in this shard's log.
-            (Some(RowKind::AnswerExpiry), Some(_)) => Some(Bytes::new()),
-            (Some(RowKind::TimerName), Some(name)) => {
-                let (at_ms, number) = decode(&name)?;
-                let timer = self.overlay.get(&keys::timer(at_ms, number))?;
-                Some(encode(&(name, timer))?.into())
-            }
-            (_, value) => value,
-        };
-        Ok((key.into(), value))
-    }
+/// A row in the form that a child takes.
+fn portable(rows: &Overlay, key: Vec<u8>, value: Option<Bytes>) -> Result<Row, Error> {
+    let value = match (RowKind::of(&key), value) {
+        // Its value is a position in this shard's log.
+        (Some(RowKind::AnswerExpiry), Some(_)) => Some(Bytes::new()),
+        (Some(RowKind::TimerName), Some(name)) => {
+            let (at_ms, number) = decode(&name)?;
+            let timer = rows.get(&keys::timer(at_ms, number))?;
+            Some(encode(&(name, timer))?.into())
+        }
+        (_, value) => value,
+    };
+    Ok((key.into(), value))
 }
 
 /// The size of a row, in bytes.

@@ -168,7 +168,20 @@ impl Family {
         if self.reader.waits(&self.parent) {
             self.store_position();
         }
-        self.reader.step(&mut self.parent, rows).expect("readable")
+        self.take_step(rows)
+    }
+
+    /// One step of the scan or of the tracked keys. The parent may change while a scan has its pin.
+    fn take_step(&mut self, rows: &mut Vec<Row>) -> bool {
+        if self.reader.is_scanning() {
+            self.reader.scan(rows).expect("readable");
+            return false;
+        }
+        let is_last = self.reader.follow(&self.parent, rows).expect("readable");
+        if is_last {
+            self.reader.begin_scan(&mut self.parent).expect("readable");
+        }
+        is_last && self.reader.position().is_catching_up()
     }
 
     fn store_position(&mut self) {
@@ -237,7 +250,7 @@ proptest! {
                 11..16 => _ = family.send(),
                 16 => family.store_position(),
                 17 => family.change_owner(),
-                18..20 => family.reader.follow_first(),
+                18..20 => family.reader.end_scan(),
                 _ => restart(&mut family.children[usize::from(id) % 3]),
             }
         }
@@ -261,6 +274,51 @@ fn rows_that_are_written_ahead_of_the_scan_are_sent_once() {
 }
 
 #[test]
+fn total_follows_the_rows_that_clients_add_and_delete_ahead_of_the_scan() {
+    let mut family = Family::new();
+    (10..50).for_each(|id| family.work(3, id, 1));
+    family.step(Step::Track(MOVE));
+    let mut count = RowCount::of(&mut family.parent).expect("readable").expect("the scan has not ended");
+    // These come ahead of the scan, during the count.
+    (50..80).for_each(|id| family.work(3, id, 1));
+    let counted = std::iter::repeat_with(|| count.step().expect("readable")).flatten().next().expect("it ends");
+    assert_eq!(counted + family.parent.overlay.rows_added(), 70 * 5);
+    while family.reader.position().rows < 30 {
+        family.send();
+    }
+    family.reader.end_scan();
+    family.store_position();
+    // New entities, further events, erasures and deleted histories, behind the scan and ahead of it.
+    for (kind, id) in [(3, 1), (3, 90), (0, 10), (0, 70), (1, 11), (1, 71), (2, 12), (2, 72), (4, 73)] {
+        family.work(kind, id, 1);
+    }
+    let total = counted + family.parent.overlay.rows_added();
+    while !family.send() {}
+    assert_eq!(total, family.reader.position().rows.cast_signed());
+}
+
+#[test]
+fn step_is_bounded_among_entities_without_events() {
+    let mut family = Family::new();
+    for id in 0..=u8::MAX {
+        family.work(0, id, 1);
+        if id < u8::MAX {
+            family.parent.overlay.replicated().delete(keys::history(&key(id), 1));
+        }
+    }
+    family.step(Step::Track(MOVE));
+    let (mut records, mut is_complete) = (0, false);
+    while !is_complete {
+        let mut rows = Vec::new();
+        is_complete = family.read(&mut rows);
+        let in_step = rows.iter().filter(|(key, _)| RowKind::Entity.has(key)).count();
+        assert!(in_step <= 128, "{in_step}");
+        records += in_step;
+    }
+    assert_eq!(records, 256);
+}
+
+#[test]
 fn a_row_that_only_a_former_owner_has_scanned_is_deleted() {
     let mut family = Family::new();
     family.work(3, 1, 1);
@@ -279,7 +337,7 @@ fn the_scan_reads_no_range_whose_changes_are_not_tracked() {
     family.work(0, 1, 1);
     family.step(Step::Track(MOVE));
     let mut sent = Vec::new();
-    (0..20).for_each(|_| assert!(!family.reader.step(&mut family.parent, &mut sent).expect("readable")));
+    (0..20).for_each(|_| assert!(!family.take_step(&mut sent)));
     assert_eq!(sent, []);
 }
 
