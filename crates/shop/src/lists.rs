@@ -66,7 +66,7 @@ pub async fn orders(State(api): State<Api>, uri: Uri) -> Result<Json<List<OrderV
         Found::Part(part) => Ok(part.into()),
         Found::NothingUpTo(place) => {
             let detail = format!("no order has matched so far; continue with starting_after={}", place.id);
-            Err(Problem::new(Code::Overloaded, detail).with("starting_after", place.id.into()))
+            Err(Problem::new(Code::Overloaded, detail).retry_after(1).with("starting_after", place.id.into()))
         }
     }
 }
