@@ -11,7 +11,7 @@ use object_store::{
 };
 use std::{
     fs::{self, File},
-    io::{self, ErrorKind, Write as _},
+    io::{self, ErrorKind, Read as _, Write as _},
     path::PathBuf,
     time::SystemTime,
 };
@@ -53,6 +53,27 @@ impl Place {
                 blocking(move || fs::read(path)).await.map(Bytes::from)
             }
             Self::Bucket { bucket, prefix } => Ok(bucket.get(&under(prefix, name)).await?.bytes().await?),
+        }
+    }
+
+    /// The first `bytes` of a file, or all of a shorter one. It may return more.
+    pub async fn get_start(&self, name: &str, bytes: usize) -> io::Result<Vec<u8>> {
+        let mut start = Vec::new();
+        match self {
+            Self::Directory(dir) => {
+                let path = dir.join(name);
+                blocking(move || File::open(path)?.take(bytes as u64).read_to_end(&mut start).map(|_| start)).await
+            }
+            Self::Bucket { bucket, prefix } => {
+                // A request for a range would fail if the file is empty.
+                let mut body = bucket.get(&under(prefix, name)).await?.into_stream();
+                while start.len() < bytes
+                    && let Some(part) = body.try_next().await?
+                {
+                    start.extend_from_slice(&part);
+                }
+                Ok(start)
+            }
         }
     }
 
@@ -150,6 +171,7 @@ mod tests {
         let writes = (0..32).map(|_| place.put("blocks/one", contents.clone()));
         futures::future::try_join_all(writes).await.expect("written");
         assert_eq!(place.get("blocks/one").await.expect("read"), contents);
+        assert_eq!(place.get_start("blocks/one", 10).await.expect("read"), [7; 10]);
         assert_eq!(place.list("blocks").await.expect("listed").len(), 1);
         assert_eq!(fs::metadata(dir.path().join("blocks/one")).expect("there").permissions().mode() & 0o777, 0o600);
     }

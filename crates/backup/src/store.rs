@@ -15,7 +15,10 @@ use futures::{
     Stream, StreamExt as _, TryStreamExt as _,
     stream::{self, BoxStream},
 };
-use quorate_runtime::cluster::backup::{BackupHeader, DamagedBackup, Lineage, RawSection, Sections, magic};
+use quorate_runtime::{
+    __private::supervision,
+    cluster::backup::{BackupHeader, DamagedBackup, Lineage, RawSection, SECTION_BYTES_MAX, Sections, magic},
+};
 use std::{
     collections::{HashMap, HashSet},
     fmt::Display,
@@ -30,6 +33,8 @@ const BACKUPS: &str = "backups";
 const BLOCKS: &str = "blocks";
 /// Blocks that are written or read at a time.
 const AT_ONCE: usize = 8;
+/// The start of a manifest that usually has the whole header, in bytes. The rest grows with the size of the backup.
+const HEADER_BYTES_USUAL: usize = 64 << 10;
 /// A younger block may belong to a backup that is being added.
 const BLOCK_AGE_MIN: Duration = Duration::from_secs(24 * 3600);
 
@@ -157,10 +162,20 @@ impl Store {
 
     /// `None` if another process has deleted the backup.
     async fn entry(&self, stored: Stored) -> Result<Option<Entry>, Error> {
-        let Some(manifest) = self.manifest_if_there(&stored.name).await? else { return Ok(None) };
-        let mut sections = Sections::default();
-        sections.feed(&manifest);
-        let header = sections.next_section().ok().flatten().and_then(|section| section.header());
+        let name = &stored.name;
+        let mut header = None;
+        for bytes in [HEADER_BYTES_USUAL, HEADER_BYTES_USUAL + SECTION_BYTES_MAX] {
+            let start = match self.place.get_start(&format!("{BACKUPS}/{name}"), bytes).await {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+                read => read.map_err(|error| self.unusable(&format!("{name}: {error}")))?,
+            };
+            let mut sections = Sections::default();
+            sections.feed(&start);
+            if let Some(first) = sections.next_section().transpose() {
+                header = first.ok().and_then(|section| section.header());
+                break;
+            }
+        }
         Ok(Some(Entry::of(stored, header.as_ref())))
     }
 
@@ -305,11 +320,18 @@ impl Store {
             async move {
                 match part {
                     Part::Here(bytes) => Ok(bytes),
-                    Part::Block(hash) => store.block(hash).await,
+                    Part::Block(hash) => store.block_in_task(hash).await,
                 }
             }
         });
         Ok(read.buffered(AT_ONCE).boxed())
+    }
+
+    /// The task goes on while the reader takes no bytes, so its request does not time out.
+    async fn block_in_task(&self, hash: Hash) -> Result<Bytes, Error> {
+        let store = self.clone();
+        let read = supervision::spawn(async move { store.block(hash).await }).await;
+        read.ok().flatten().unwrap_or_else(|| Err(self.unusable(&format!("{} was not read", block(hash)))))
     }
 
     async fn block(&self, hash: Hash) -> Result<Bytes, Error> {
@@ -348,23 +370,22 @@ impl Store {
             return Ok(0);
         }
         let needed = self.needed_blocks().await?;
-        for (name, written_at) in self.place.list(BLOCKS).await.map_err(|error| self.unusable(&error))? {
-            let name = format!("{BLOCKS}/{name}");
-            if !needed.contains(&name) && is_older(written_at, BLOCK_AGE_MIN) {
-                self.delete(&name).await?;
-            }
-        }
+        let mut unused = self.place.list(BLOCKS).await.map_err(|error| self.unusable(&error))?;
+        let is_needed = |name: &str| Hash::from_hex(name).is_ok_and(|hash| needed.contains(&hash));
+        unused.retain(|(name, written_at)| !is_needed(name) && is_older(*written_at, BLOCK_AGE_MIN));
+        let delete = |(name, _): (String, SystemTime)| async move { self.delete(&format!("{BLOCKS}/{name}")).await };
+        stream::iter(unused).map(delete).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
         self.prune_erasures(keep).await?;
         Ok(old.len())
     }
 
     /// The blocks of all backups of all clusters.
-    async fn needed_blocks(&self) -> Result<HashSet<String>, Error> {
+    async fn needed_blocks(&self) -> Result<HashSet<Hash>, Error> {
         let mut needed = HashSet::new();
         for stored in self.list().await? {
             let Some(manifest) = self.manifest_if_there(&stored.name).await? else { continue };
             match references(&manifest) {
-                Ok(hashes) => needed.extend(hashes.into_iter().map(block)),
+                Ok(hashes) => needed.extend(hashes),
                 Err(error @ Error::Damaged(_)) => {
                     tracing::warn!(store = self.name, name = stored.name, %error, "a backup cannot be restored");
                 }

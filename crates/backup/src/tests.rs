@@ -85,6 +85,18 @@ async fn a_backup_adds_what_has_changed_and_is_read_as_it_was_sent() {
 }
 
 #[tokio::test]
+async fn list_has_the_cluster_of_a_backup_with_a_long_header() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let store = open(dir.path());
+    let header = store.add(pieces(&file(1, DAY_MS, &[]))).await.expect("added").contents.header;
+    let (_, long) = BackupWriter::begin(&BackupHeader { version: "1".repeat(100_000), ..header }).expect("encodes");
+    fs::write(dir.path().join("backups/1970-01-03T00-00-00Z-00000002"), long).expect("written");
+    let entries = store.entries().await.expect("listed");
+    let clusters: Vec<_> = entries.iter().map(|entry| entry.lineage.as_ref().map(|of| of.cluster)).collect();
+    assert_eq!(clusters, [Some(ClusterId(1)); 2]);
+}
+
+#[tokio::test]
 async fn what_is_not_whole_is_not_listed() {
     let dir = tempfile::tempdir().expect("a directory");
     let (store, whole) = (open(dir.path()), file(1, DAY_MS, &[]));

@@ -43,6 +43,8 @@ use std::{
 
 const BACKUP: &str = "/admin/v1/backup";
 const RESTORE: &str = "/admin/v1/restore";
+/// The HTTP trailer in which a node names the cause of a failed backup.
+const ERROR_TRAILER: &str = "quorate-backup-error";
 /// Pause between two updates of the progress line.
 const REDRAW_PAUSE: Duration = Duration::from_millis(250);
 
@@ -149,7 +151,11 @@ async fn take(args: &args::Backup, to: &str) -> Result<Summary, Failure> {
         true => Target::Store(source::open_store(to)?),
         false => Target::File(Part::create(Path::new(to))?),
     };
-    let answer = client.download(BACKUP, &[("idempotency-key", &new_key())]).await;
+    if let Target::Store(store) = &target {
+        // The store remembers its list. To read a long one later would keep the node waiting.
+        store.entries().await.map_err(|error| Failure::operation(error.to_string()))?;
+    }
+    let answer = client.download(BACKUP, &[("idempotency-key", &new_key()), ("te", "trailers")]).await;
     let download = match answer.map_err(|error| failure(&error))? {
         Answer::Download(download) => download,
         Answer::Refusal(response) => return Err(refusal(&client.url(), BACKUP, &response)),
@@ -172,9 +178,17 @@ enum Target {
     Store(Store),
 }
 
+/// The next bytes of a backup; `None` at its end.
+async fn next_bytes(download: &mut Download) -> Result<Option<Bytes>, Failure> {
+    let bytes = download.next().await.map_err(|error| failure(&error))?;
+    let Some(cause) = download.headers.get(ERROR_TRAILER) else { return Ok(bytes) };
+    let cause = String::from_utf8_lossy(cause.as_bytes());
+    Err(Failure::unavailable(format!("the backup was interrupted: {cause}; nothing was kept: repeat it")))
+}
+
 async fn receive(client: &Client, mut download: Download, part: &mut Part) -> Result<Contents, Failure> {
     let (mut check, mut progress) = (Check::default(), Progress::new("received"));
-    while let Some(bytes) = download.next().await.map_err(|error| failure(&error))? {
+    while let Some(bytes) = next_bytes(&mut download).await? {
         check.feed(&bytes).map_err(|error| check.newer_format().map_or_else(|| damaged(client, &error), too_new))?;
         part.write(&bytes)?;
         progress.add(bytes.len());
@@ -186,12 +200,9 @@ async fn add(client: &Client, download: Download, store: &Store) -> Result<Added
     let mut broken = None;
     let file =
         stream::unfold((download, Progress::new("received"), &mut broken), |(mut from, mut progress, broken)| async {
-            let bytes = match from.next().await {
+            let bytes = match next_bytes(&mut from).await {
                 Ok(bytes) => Ok(bytes?),
-                Err(error) => {
-                    *broken = Some(failure(&error));
-                    Err(error)
-                }
+                Err(failure) => Err(broken.insert(failure).to_string()),
             };
             progress.add(bytes.as_ref().map_or(0, Bytes::len));
             Some((bytes, (from, progress, broken)))

@@ -10,6 +10,8 @@ use axum::{
 };
 use clap::Parser;
 use futures::StreamExt;
+use http_body_util::StreamBody;
+use hyper::body::Frame;
 use quorate_entity::{ClusterId, ShardId};
 use quorate_runtime::{
     cluster::backup::{BackupId, BackupWriter, STATE_FORMAT, ShardHead},
@@ -160,6 +162,20 @@ async fn a_backup_that_is_cut_or_damaged_on_its_way_is_not_kept() {
         assert!(matches!(&taken, Err(Failure::Operation(text)) if text.contains("at byte")), "{taken:?}");
         assert!(names.is_empty(), "{names:?}");
     }
+}
+
+#[tokio::test]
+async fn cause_of_a_failed_backup_is_shown() {
+    let answer = || {
+        let mut cause = HeaderMap::new();
+        cause.insert(ERROR_TRAILER, "the disk is nearly full".parse().expect("a header"));
+        let frames = [Frame::data(Bytes::from(whole()).slice(..100)), Frame::trailers(cause)];
+        let body = body::Body::new(StreamBody::new(stream::iter(frames.map(Ok::<_, io::Error>))));
+        ([("trailer", ERROR_TRAILER)], body).into_response()
+    };
+    let (taken, names) = backup_from(&node(answer).await, &dir()).await;
+    assert!(matches!(&taken, Err(Failure::Unavailable(text)) if text.contains("disk is nearly full")), "{taken:?}");
+    assert!(names.is_empty(), "{names:?}");
 }
 
 #[tokio::test]

@@ -48,7 +48,7 @@ pub enum Answer {
 pub struct Download {
     /// The HTTP status code, which is one of success.
     pub status: u16,
-    /// The headers of the response.
+    /// The headers of the response, and after the end of the body also its trailers.
     pub headers: HeaderMap,
     body: Incoming,
     url: String,
@@ -65,8 +65,11 @@ impl Download {
         let timed_out = |_| Error::TimedOut { url: self.url.clone(), after: self.silence_max };
         let frame = timeout(self.silence_max, self.body.frame()).await.map_err(timed_out)?;
         match frame {
-            // Trailers carry no bytes, and come last.
-            Some(Ok(frame)) => Ok(Some(frame.into_data().unwrap_or_default())),
+            Some(Ok(frame)) => {
+                // Trailers carry no bytes, and come last.
+                self.headers.extend(frame.trailers_ref().cloned().unwrap_or_default());
+                Ok(Some(frame.into_data().unwrap_or_default()))
+            }
             Some(Err(error)) => Err(Error::Broken { url: self.url.clone(), reason: error.to_string() }),
             None => Ok(None),
         }

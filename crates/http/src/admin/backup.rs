@@ -18,16 +18,20 @@ use axum::{
     Json,
     body::{Body, BodyDataStream, Bytes},
     extract::{Request, State},
-    http::{HeaderMap, Uri, header},
+    http::{HeaderMap, HeaderName, HeaderValue, Uri, header},
     response::{IntoResponse, Response},
 };
 use futures::{Stream, StreamExt, stream};
-use quorate_runtime::cluster::backup::{BackupId, RestoreError, RestoredBackup, SECTION_BYTES_MAX};
+use http_body_util::StreamBody;
+use hyper::body::Frame;
+use quorate_runtime::cluster::backup::{BackupId, BrokenOff, RestoreError, RestoredBackup, SECTION_BYTES_MAX};
 use serde::Serialize;
 use std::time::Duration;
 use utoipa::ToSchema;
 
 const MEDIA_TYPE: &str = "application/octet-stream";
+/// The HTTP trailer that names the cause of a failed backup.
+const ERROR_TRAILER: &str = "quorate-backup-error";
 
 pub fn routes() -> Routes {
     routes![backup, restore]
@@ -53,6 +57,7 @@ pub async fn backup(
     State(api): State<Api>,
     uri: Uri,
     conditions: Conditions,
+    request_headers: HeaderMap,
     OptionalJson(_nothing): OptionalJson<Nothing>,
 ) -> Result<Response, Problem> {
     Params::none(&uri)?;
@@ -60,7 +65,26 @@ pub async fn backup(
     let backup = api.cluster.backup().await?;
     let name = format!("attachment; filename=\"{}.quorate-backup\"", backup.header().backup);
     let headers = [(header::CONTENT_TYPE, MEDIA_TYPE.to_owned()), (header::CONTENT_DISPOSITION, name)];
-    Ok((headers, Body::from_stream(backup.into_stream())).into_response())
+    Ok((headers, file_response(backup.into_stream(), &request_headers)).into_response())
+}
+
+/// An error aborts the response. A client that accepts HTTP trailers gets the cause in one instead.
+fn file_response(file: impl Stream<Item = Result<Bytes, BrokenOff>> + Send + 'static, request: &HeaderMap) -> Response {
+    let accepts_trailers = request.get(header::TE).is_some_and(|value| value == "trailers");
+    let frames = file.map(move |part| match part {
+        Ok(bytes) => Ok(Frame::data(bytes)),
+        Err(error) => {
+            tracing::warn!(%error, "a backup failed");
+            match HeaderValue::from_str(&error.detail) {
+                Ok(cause) if accepts_trailers => {
+                    Ok(Frame::trailers(HeaderMap::from_iter([(HeaderName::from_static(ERROR_TRAILER), cause)])))
+                }
+                _ => Err(error),
+            }
+        }
+    });
+    let declared = accepts_trailers.then_some([(header::TRAILER, ERROR_TRAILER)]);
+    (declared, Body::new(StreamBody::new(frames))).into_response()
 }
 
 /// Restore a backup.
@@ -197,6 +221,7 @@ impl From<RestoreError> for Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use http_body_util::BodyExt as _;
 
     #[test]
     fn a_restored_backup_is_shown_with_its_id_and_time() {
@@ -212,6 +237,17 @@ mod tests {
         let view = serde_json::to_value(RestoredView::from(restored)).expect("JSON");
         assert_eq!(view["backup"], format!("{:032x}", 1));
         assert_eq!(view["taken_at"], "2023-11-14T22:13:20.000Z");
+    }
+
+    #[tokio::test]
+    async fn failed_backup_is_aborted_unless_the_client_accepts_the_cause_in_a_trailer() {
+        let file = || stream::iter([Ok(Bytes::from_static(b"a")), Err(BrokenOff { detail: "no room".into() })]);
+        assert!(file_response(file(), &HeaderMap::new()).into_body().collect().await.is_err());
+        let response =
+            file_response(file(), &HeaderMap::from_iter([(header::TE, HeaderValue::from_static("trailers"))]));
+        assert_eq!(response.headers()[header::TRAILER], ERROR_TRAILER);
+        let body = response.into_body().collect().await.expect("it ends");
+        assert_eq!(body.trailers().expect("a trailer")[ERROR_TRAILER], "no room");
     }
 
     #[tokio::test]

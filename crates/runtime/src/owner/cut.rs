@@ -11,7 +11,7 @@
 //! are compared. If an owner was replaced meanwhile, the attempt fails and is repeated.
 
 use crate::{
-    owner::{Answer, ShardHost},
+    owner::{Answer, ShardHost, restorer::ChunkOrder},
     replica::transfer::backup::{BackupId, Part, Pinned, ShardHead},
     replication::{Machine as _, Position},
     request::Unavailable,
@@ -46,7 +46,8 @@ pub enum CutAsk {
     Hold,
     /// To the node that holds the writes, like all following requests: pins the state, and releases the writes.
     Pin,
-    /// Reads the chunk after this key.
+    /// Reads the part after this place. The last part releases the pin. If the store has revoked the pin, the answer is
+    /// [`Unavailable::Invalid`] with the cause.
     Read { after: Option<Vec<u8>> },
     /// Keeps the pin for some more time.
     Keep,
@@ -114,9 +115,10 @@ impl Drop for Hold {
     }
 }
 
-/// The hold and the pins of a shard.
+/// The hold and the pins of a shard, and the order of the chunks that are restored into it.
 #[derive(Default)]
 pub struct Cuts {
+    pub(super) chunk_order: ChunkOrder,
     hold: Mutex<Option<Hold>>,
     pins: Mutex<HashMap<BackupId, Pin>>,
     /// The latest ended backups, newest last. Late requests for them are refused.
@@ -231,12 +233,7 @@ impl ShardHost {
             },
             CutAsk::Hold => return self.hold(backup).await,
             CutAsk::Pin => self.pin(backup).await,
-            CutAsk::Read { after } => match self.cuts().pin(backup) {
-                Some(pinned) => {
-                    pinned.part(after.as_deref()).map_or_else(|error| self.unreadable(&error), CutAnswer::Part)
-                }
-                None => CutAnswer::Spoiled,
-            },
+            CutAsk::Read { after } => return self.read_part(backup, after.as_deref()),
             CutAsk::Keep => self.cuts().pin(backup).map_or(CutAnswer::Spoiled, |_| CutAnswer::Done),
             CutAsk::End => {
                 self.cuts().end(backup);
@@ -244,6 +241,24 @@ impl ShardHost {
             }
         };
         Answer::Cut(answer)
+    }
+
+    fn read_part(&self, backup: BackupId, after: Option<&[u8]>) -> Answer {
+        let Some(pinned) = self.cuts().pin(backup) else { return Answer::Cut(CutAnswer::Spoiled) };
+        let part = pinned.part(after);
+        let has_more = part.as_ref().is_ok_and(|part| part.next.is_some());
+        if !has_more {
+            // The store can free the old files of this shard while the other shards are read.
+            self.cuts().end(backup);
+        }
+        match part {
+            Ok(part) => Answer::Cut(CutAnswer::Part(part)),
+            Err(Error::Refused { detail }) => {
+                tracing::warn!(shard = %self.shard(), detail, "the store has given up the data of a backup");
+                Answer::Unavailable(Unavailable::Invalid { detail })
+            }
+            Err(error) => Answer::Cut(self.unreadable(&error)),
+        }
     }
 
     async fn hold(&self, backup: BackupId) -> Answer {

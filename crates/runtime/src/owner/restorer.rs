@@ -1,5 +1,8 @@
 //! Proposes the steps of a restore on the leader of a shard. Each request is one log entry. There is no session meanwhile, so
 //! there are no other proposals.
+//!
+//! Several requests with chunks are in progress at once, and may arrive in any order. Each waits until the chunks before
+//! it are proposed, but not until they are committed.
 
 use crate::{
     owner::{Answer, ShardHost},
@@ -7,15 +10,26 @@ use crate::{
         entry::{self, Item, Outcome, Pack, Proposal},
         transfer::backup::{BackupId, Declined, Restore, RestoreAnswer},
     },
-    replication::{Capacity, ProposeError},
+    replication::{Capacity, ProposeError, Proposed},
 };
 use bytes::Bytes;
 use quorate_entity::SKIPPED_VERSIONS_MIN;
+use std::time::Duration;
+use tokio::sync::watch;
 
 /// Number of rows that one entry deletes when a restore is cancelled.
 const CLEAR_STEP: u32 = 1024;
+/// Maximum number of such entries for one request to begin. So the request ends in time, however much is left.
+const CLEAR_STEPS_PER_BEGIN: usize = 16;
 /// Maximum size of unwritten changes during a restore, as a multiple of `checkpoint_bytes`.
 const CHECKPOINTS_WAITING: usize = 4;
+/// Maximum time for which chunks wait for earlier ones. If they come too early, the replicas decline them, and the
+/// coordinator sends them again.
+const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The backup whose chunks this leader has proposed last, and the number of the chunk that follows them.
+#[derive(Default)]
+pub struct ChunkOrder(watch::Sender<Option<(BackupId, u64)>>);
 
 impl ShardHost {
     /// Carries out a step of a restore, if this node leads the shard.
@@ -25,7 +39,7 @@ impl ShardHost {
         }
         let answer = match step {
             Restore::Begin { .. } => self.begin_restore(backup, step).await,
-            Restore::Clear { .. } => self.take_back(backup).await,
+            Restore::Clear { .. } => self.take_back(backup, usize::MAX).await,
             Restore::Chunk { number, chunk } => self.add_chunks(backup, vec![(number, chunk)]).await,
             Restore::Probe => {
                 let probed = self.machine().look_mut(|state| state.probe(backup));
@@ -62,8 +76,25 @@ impl ShardHost {
         if let Some(refused) = refusal {
             return Ok(refused);
         }
+        let first = chunks.first().map_or(0, |(number, _)| *number);
+        let count = chunks.len();
         self.room().await;
-        self.steps(backup, chunks.into_iter().map(|(number, chunk)| Restore::Chunk { number, chunk }).collect()).await
+        self.wait_for_chunks_before(backup, first).await;
+        let steps = chunks.into_iter().map(|(number, chunk)| Restore::Chunk { number, chunk });
+        let proposed = self.propose_steps(backup, steps.collect()).await?;
+        self.cuts().chunk_order.0.send_replace(Some((backup, first.saturating_add(count as u64))));
+        outcome_of(proposed, count).await
+    }
+
+    async fn wait_for_chunks_before(&self, backup: BackupId, number: u64) {
+        if number <= self.machine().look(|state| state.restores.chunks()) {
+            return;
+        }
+        let mut order = self.cuts().chunk_order.0.subscribe();
+        let is_next = |last: &Option<(BackupId, u64)>| last.is_some_and(|(of, next)| of == backup && number <= next);
+        if tokio::time::timeout(ORDER_TIMEOUT, order.wait_for(is_next)).await.is_err() {
+            tracing::debug!(shard = %self.shard(), number, "the earlier chunks of a restore have not come");
+        }
     }
 
     fn last_step(&self) -> Restore {
@@ -74,12 +105,13 @@ impl ShardHost {
         self.machine().room(self.checkpoint_bytes() * CHECKPOINTS_WAITING).await;
     }
 
-    /// Begins a restore. Replaces another restore that was never finished.
+    /// Begins a restore. Deletes another restore that was never finished. While rows of that one are left, the result is
+    /// [`Declined::OtherBackup`], and the coordinator asks again.
     async fn begin_restore(&self, backup: BackupId, step: Restore) -> Result<Outcome, ProposeError> {
         match self.step(backup, step.clone()).await? {
             Outcome::Declined(Declined::OtherBackup) => {
                 if let Some(other) = self.machine().look(|state| state.restores.backup()) {
-                    self.take_back(other).await?;
+                    self.take_back(other, CLEAR_STEPS_PER_BEGIN).await?;
                 }
                 self.step(backup, step).await
             }
@@ -87,34 +119,41 @@ impl ShardHost {
         }
     }
 
-    async fn take_back(&self, backup: BackupId) -> Result<Outcome, ProposeError> {
-        loop {
+    async fn take_back(&self, backup: BackupId, steps_max: usize) -> Result<Outcome, ProposeError> {
+        for _ in 0..steps_max {
             self.room().await;
             match self.step(backup, Restore::Clear { limit: CLEAR_STEP }).await? {
                 Outcome::Changed { .. } => {}
                 outcome => return Ok(outcome),
             }
         }
+        Ok(Outcome::Declined(Declined::OtherBackup))
     }
 
     async fn step(&self, backup: BackupId, step: Restore) -> Result<Outcome, ProposeError> {
-        self.steps(backup, vec![step]).await
+        let proposed = self.propose_steps(backup, vec![step]).await?;
+        outcome_of(proposed, 1).await
     }
 
-    /// Proposes the steps in one entry. Returns the first outcome that is not `Done`.
-    async fn steps(&self, backup: BackupId, steps: Vec<Restore>) -> Result<Outcome, ProposeError> {
-        let (mut pack, count) = (Pack::new(Proposal::WITHOUT_SESSION), steps.len());
+    /// Proposes the steps in one entry.
+    async fn propose_steps(&self, backup: BackupId, steps: Vec<Restore>) -> Result<Proposed, ProposeError> {
+        let mut pack = Pack::new(Proposal::WITHOUT_SESSION);
         for step in steps {
             let item = entry::encode(&Item::Restore { backup, step });
             pack.push(&item.map_err(|error| ProposeError::Stopped(error.to_string()))?);
         }
-        let (_, outcomes) = self.group().propose(pack.finish()).await?.done().await?;
-        let outcomes = entry::decode_outcomes(&outcomes);
-        if outcomes.len() != count {
-            return Err(ProposeError::Unknown);
-        }
-        Ok(outcomes.into_iter().find(|outcome| *outcome != Outcome::Done).unwrap_or(Outcome::Done))
+        self.group().propose(pack.finish()).await
     }
+}
+
+/// Waits for an entry with `count` steps. Returns the first outcome that is not `Done`.
+async fn outcome_of(proposed: Proposed, count: usize) -> Result<Outcome, ProposeError> {
+    let (_, outcomes) = proposed.done().await?;
+    let outcomes = entry::decode_outcomes(&outcomes);
+    if outcomes.len() != count {
+        return Err(ProposeError::Unknown);
+    }
+    Ok(outcomes.into_iter().find(|outcome| *outcome != Outcome::Done).unwrap_or(Outcome::Done))
 }
 
 fn answer_of(outcome: Result<Outcome, ProposeError>) -> Answer {

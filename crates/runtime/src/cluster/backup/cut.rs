@@ -11,7 +11,7 @@ use crate::{
     clock::now_ms,
     cluster::handle::Cluster,
     owner::{
-        Answer, Ask,
+        Answer, Ask, ShardRequest,
         cut::{CutAnswer, CutAsk, HOLD_MAX},
     },
     replica::transfer::backup::Part,
@@ -39,7 +39,7 @@ const HOLD_WAIT: Duration = HOLD_MAX.checked_div(2).expect("two is not zero");
 const PIN_WAIT: Duration = HOLD_MAX;
 const ONE_CUT: &str = "cuts at one time";
 const MANY: &str = "backups at one time";
-/// Timeout for a chunk, which is read on demand.
+/// Timeout for one part of a shard. The work for a part is bounded, whatever the size of the shard.
 const READ_WAIT: Duration = Duration::from_secs(30);
 /// Interval at which the pins of the remaining shards are renewed.
 const KEEP_EVERY: Duration = Duration::from_secs(10);
@@ -220,13 +220,16 @@ impl Pins {
         Ok(())
     }
 
-    /// The next chunk of a shard, after a key.
+    /// The next part of a shard.
     async fn part(&self, at: usize, after: Option<Vec<u8>>) -> Result<(ShardId, Part), BrokenOff> {
         let Some((head, node)) = self.shards.get(at) else { return Err(broken_off("no such shard")) };
         let (shard, deadline) = (head.shard, Instant::now() + READ_WAIT);
-        let place = (self.layout.group(shard), self.backup);
-        match self.router.ask_cut(*node, place, CutAsk::Read { after }, deadline).await {
-            Some(CutAnswer::Part(part)) => Ok((shard, part)),
+        let ask = Ask::Cut { backup: self.backup, ask: CutAsk::Read { after } };
+        match self.router.ask_node(*node, ShardRequest { group: self.layout.group(shard), ask }, deadline).await {
+            Some(Answer::Cut(CutAnswer::Part(part))) => Ok((shard, part)),
+            Some(Answer::Unavailable(Unavailable::Invalid { detail })) => {
+                Err(broken_off(&format!("node {node} has given up the data of shard {shard}: {detail}")))
+            }
             Some(_) => Err(broken_off(&format!("node {node} has not kept shard {shard}"))),
             None => Err(broken_off(&format!("node {node}, which has shard {shard}, does not answer"))),
         }
@@ -280,7 +283,7 @@ struct Reading {
     writer: Option<BackupWriter>,
     /// The index of the current shard.
     shard: usize,
-    /// The last key read from it. `None` at its beginning.
+    /// The place after the last part of it. `None` at its beginning.
     after: Option<Vec<u8>>,
     kept: Instant,
 }
@@ -320,10 +323,7 @@ impl Reading {
         // A shard of this node answers without waiting. Its backup would keep heartbeats from running on this thread.
         tokio::task::yield_now().await;
         let (id, part) = self.pins.part(self.shard, self.after.take()).await?;
-        let mut bytes = match part.chunk.is_empty() {
-            true => Bytes::new(),
-            false => writer.chunk(&part.chunk, part.pairs as usize).map_err(uncompressed)?,
-        };
+        let mut bytes = writer.part(&part).map_err(uncompressed)?;
         self.after = part.next;
         if self.after.is_none() {
             bytes = [bytes, writer.end(id).map_err(uncompressed)?].concat().into();

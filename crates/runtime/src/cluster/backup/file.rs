@@ -21,7 +21,7 @@
 //! keeps these once.
 
 use super::format::{self, Refusal};
-use crate::replica::transfer::backup::{BackupId, Pairs, ShardHead, Sum, TypeVersions, decode_chunk};
+use crate::replica::transfer::backup::{BackupId, Pairs, Part, ShardHead, Sum, TypeVersions, decode_chunk};
 use bytes::{Buf as _, Bytes, BytesMut};
 use quorate_entity::{ClusterId, ShardId};
 use serde::{Deserialize, Serialize};
@@ -105,6 +105,12 @@ impl BackupWriter {
         self.block.extend_from_slice(chunk);
         let may_end = self.block.len() >= BLOCK_BYTES_MIN && crc32c::crc32c(chunk).is_multiple_of(BLOCK_ENDS);
         if may_end || self.block.len() >= BLOCK_BYTES_MAX { self.close_block() } else { Ok(Bytes::new()) }
+    }
+
+    /// Adds a part of the current shard. An empty part comes before a segment of entities, and ends the block. So the
+    /// new entities at the end of one segment do not change the blocks of the next one.
+    pub(super) fn part(&mut self, part: &Part) -> io::Result<Bytes> {
+        if part.chunk.is_empty() { self.close_block() } else { self.chunk(&part.chunk, part.pairs as usize) }
     }
 
     fn close_block(&mut self) -> io::Result<Bytes> {
@@ -552,6 +558,15 @@ mod tests {
         for step in [1, 2, 7, 100] {
             assert_eq!(read(&bytes, step).as_ref(), Ok(&whole));
         }
+    }
+
+    #[test]
+    fn empty_part_ends_the_block() {
+        let (mut writer, _) = BackupWriter::begin(&header(1)).expect("encodes");
+        let full = Part { chunk: encode_chunk(&pairs(1)).expect("encodes"), pairs: 2, next: None };
+        let empty = Part { chunk: Bytes::new(), pairs: 0, next: None };
+        let written = [&full, &empty, &empty].map(|part| writer.part(part).expect("compressed").first().copied());
+        assert_eq!(written, [None, Some(BLOCK), None]);
     }
 
     #[test]

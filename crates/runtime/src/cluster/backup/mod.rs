@@ -8,6 +8,8 @@ mod lineage;
 mod restore;
 mod salvage;
 #[cfg(test)]
+mod size_tests;
+#[cfg(test)]
 mod tests;
 
 use super::Cluster;

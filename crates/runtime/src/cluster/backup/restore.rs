@@ -12,6 +12,7 @@
 //! A backup of format 1 is read and converted as a whole before the first shard begins.
 
 mod batches;
+mod pipeline;
 
 use super::{BackupHeader, BackupId, BackupReader, DamagedBackup, STATE_FORMAT, ShardHead, file::Section};
 use crate::{
@@ -26,10 +27,8 @@ use crate::{
 };
 use batches::{Batch, Batches};
 use bytes::Bytes;
-use futures::{
-    Stream, StreamExt,
-    future::{BoxFuture, try_join_all},
-};
+use futures::{Stream, StreamExt, future::BoxFuture};
+use pipeline::Pipeline;
 use quorate_entity::{ClusterId, ShardId};
 use std::{fmt::Display, sync::Arc, time::Duration};
 
@@ -116,11 +115,12 @@ impl Cluster {
             format_1: None,
             reshard: None,
             batches: Batches::default(),
+            pipeline: None,
             pairs: 0,
             was_before: false,
         };
         let mut reader = BackupReader::default();
-        while let Some(part) = file.next().await {
+        while let Some(part) = restore.next_part(&mut file).await? {
             reader.feed(&part.map_err(|error| RestoreError::Unreadable(error.to_string()))?);
             while let Some(section) = reader.next_section().map_err(|error| refused(&reader, error))? {
                 restore.take(section).await?;
@@ -171,6 +171,8 @@ struct Restoring {
     /// Used if the number of shards differs.
     reshard: Option<Reshard>,
     batches: Batches,
+    /// Exists once all shards have begun.
+    pipeline: Option<Pipeline>,
     pairs: u64,
     was_before: bool,
 }
@@ -182,6 +184,13 @@ struct Collected {
 }
 
 impl Restoring {
+    async fn next_part<S: Stream + Unpin>(&mut self, file: &mut S) -> Result<Option<S::Item>, RestoreError> {
+        match &mut self.pipeline {
+            Some(pipeline) => pipeline.during(file.next()).await,
+            None => Ok(file.next().await),
+        }
+    }
+
     fn take(&mut self, section: Section) -> BoxFuture<'_, Result<(), RestoreError>> {
         Box::pin(async move {
             match (section, &mut self.format_1) {
@@ -224,8 +233,7 @@ impl Restoring {
         for shard in self.shards() {
             self.send(header.backup, shard, Restore::Clear { limit: 0 }).await?;
         }
-        self.was_before = self.begin(&header, reshard.heads()).await?;
-        self.header = Some(header);
+        self.begin(header, reshard.heads()).await?;
         for (head, pairs) in heads.iter().zip(shards) {
             for chunk in pairs.chunks(CHUNK_PAIRS) {
                 self.send_all(reshard.add(head.shard, chunk.to_vec()).map_err(unreadable)?).await?;
@@ -243,9 +251,8 @@ impl Restoring {
                     let (registry, shards) = (self.registry.clone(), self.router.shards());
                     self.reshard = Some(Reshard::new(registry, header.cluster, &header.shards, shards));
                 }
-                let heads = self.reshard.as_ref().map_or(&header.shards[..], Reshard::heads);
-                self.was_before = self.begin(&header, heads).await?;
-                self.header = Some(header);
+                let heads = self.reshard.as_ref().map_or(&header.shards[..], Reshard::heads).to_vec();
+                self.begin(header, &heads).await?;
             }
             Section::Chunk { shard, number, chunk, pairs } => {
                 self.pairs += pairs.len() as u64;
@@ -282,25 +289,31 @@ impl Restoring {
     async fn send_all(&mut self, chunks: Vec<NewChunk>) -> Result<(), RestoreError> {
         for chunk in chunks {
             if !self.batches.has_room_for(&chunk) {
-                self.flush().await?;
+                self.send_batches().await?;
             }
             self.batches.add(chunk);
         }
         Ok(())
     }
 
-    /// Sends the collected chunks to all shards at once.
-    fn flush(&mut self) -> BoxFuture<'_, Result<(), RestoreError>> {
-        Box::pin(async move {
-            let (batches, this) = (self.batches.take(), &*self);
-            let sent: Vec<_> = batches.into_iter().map(|(shard, batch)| this.send_batch(shard, batch)).collect();
-            try_join_all(sent).await.map(drop)
-        })
+    /// Passes the collected chunks to the pipeline.
+    async fn send_batches(&mut self) -> Result<(), RestoreError> {
+        for (shard, batch) in self.batches.take() {
+            let pipeline = self.pipeline.as_mut().expect("a backup's header comes before its chunks");
+            pipeline.add(shard, batch).await?;
+        }
+        Ok(())
     }
 
-    async fn send_batch(&self, shard: ShardId, chunks: Batch) -> Result<(), RestoreError> {
-        let backup = self.header.as_ref().expect("a backup's header comes before its chunks").backup;
-        self.ask(shard, Ask::RestoreChunks { backup, chunks }, STEP_WAIT).await.map(drop)
+    /// Waits until the shards have all chunks so far.
+    fn flush(&mut self) -> BoxFuture<'_, Result<(), RestoreError>> {
+        Box::pin(async move {
+            self.send_batches().await?;
+            match &mut self.pipeline {
+                Some(pipeline) => pipeline.finish().await,
+                None => Ok(()),
+            }
+        })
     }
 
     fn shards(&self) -> impl Iterator<Item = ShardId> + use<> {
@@ -336,20 +349,25 @@ impl Restoring {
     }
 
     /// Asks all shards before any of them begins. If one of them is written to in between, the others are restored to
-    /// their former state. Returns true if all of them already have this backup.
-    async fn begin(&self, header: &BackupHeader, heads: &[ShardHead]) -> Result<bool, RestoreError> {
-        let was_before = self.probe(header.backup).await?;
+    /// their former state.
+    async fn begin(&mut self, header: BackupHeader, heads: &[ShardHead]) -> Result<(), RestoreError> {
+        self.was_before = self.probe(header.backup).await?;
         for head in header.with_record(heads) {
             let (shard, step) = (head.shard, Restore::Begin { cluster: header.cluster, head });
-            if let Err(error) = self.send(header.backup, shard, step).await {
-                return Err(self.take_back(header.backup, error).await);
+            while let Err(error) = self.send(header.backup, shard, step.clone()).await {
+                // Each request deletes a part of an unfinished restore of another backup.
+                if !matches!(error, RestoreError::Superseded { .. }) {
+                    return Err(self.take_back(header.backup, error).await);
+                }
             }
         }
-        Ok(was_before)
+        self.pipeline = Some(pipeline(self.router.clone(), header.backup));
+        self.header = Some(header);
+        Ok(())
     }
 
     /// Checks that all shards can begin. Returns true if all of them already have this backup.
-    async fn probe(&self, backup: BackupId) -> Result<bool, RestoreError> {
+    async fn probe(&mut self, backup: BackupId) -> Result<bool, RestoreError> {
         let mut was_before = true;
         for shard in self.shards() {
             match self.send(backup, shard, Restore::Probe).await {
@@ -362,7 +380,7 @@ impl Restoring {
 
     /// If one shard is not empty, makes all others stop waiting for the rest of this backup, whichever client began
     /// it.
-    async fn take_back(&self, backup: BackupId, error: RestoreError) -> RestoreError {
+    async fn take_back(&mut self, backup: BackupId, error: RestoreError) -> RestoreError {
         if matches!(error, RestoreError::NotEmpty { .. }) {
             for shard in self.shards() {
                 if let Err(error) = self.send(backup, shard, Restore::Clear { limit: 0 }).await {
@@ -373,31 +391,43 @@ impl Restoring {
         error
     }
 
-    async fn step(&self, shard: ShardId, step: Restore) -> Result<(), RestoreError> {
+    async fn step(&mut self, shard: ShardId, step: Restore) -> Result<(), RestoreError> {
         match &self.header {
             Some(header) => self.send(header.backup, shard, step).await.map(drop),
             None => Ok(()),
         }
     }
 
-    async fn send(&self, backup: BackupId, shard: ShardId, step: Restore) -> Result<RestoreAnswer, RestoreError> {
+    async fn send(&mut self, backup: BackupId, shard: ShardId, step: Restore) -> Result<RestoreAnswer, RestoreError> {
         let wait = if step == Restore::Probe { PROBE_WAIT } else { STEP_WAIT };
-        self.ask(shard, Ask::Restore { backup, step }, wait).await
+        match ask(&self.router, shard, Ask::Restore { backup, step }, wait).await? {
+            RestoreAnswer::Declined(why) => Err(declined(shard, why)),
+            done => Ok(done),
+        }
     }
+}
 
-    async fn ask(&self, shard: ShardId, ask: Ask, wait: Duration) -> Result<RestoreAnswer, RestoreError> {
-        let declined = match self.router.ask_shard(shard, ask, wait).await? {
-            Answer::Restore(RestoreAnswer::Declined(why)) => why,
-            Answer::Restore(done) => return Ok(done),
-            _ => return Err(Unavailable::unexpected_reply().into()),
-        };
-        Err(match declined {
-            Declined::NotEmpty => RestoreError::NotEmpty { shard },
-            Declined::OtherBackup | Declined::OutOfOrder => RestoreError::Superseded { shard },
-            Declined::Damaged => {
-                let detail = format!("shard {shard} received other data than was sent");
-                DamagedBackup { at: 0, detail }.into()
-            }
-        })
+fn pipeline(router: Router, backup: BackupId) -> Pipeline {
+    Pipeline::new(Box::new(move |shard, chunks| {
+        let router = router.clone();
+        Box::pin(async move { ask(&router, shard, Ask::RestoreChunks { backup, chunks }, STEP_WAIT).await })
+    }))
+}
+
+async fn ask(router: &Router, shard: ShardId, ask: Ask, wait: Duration) -> Result<RestoreAnswer, Unavailable> {
+    match router.ask_shard(shard, ask, wait).await? {
+        Answer::Restore(answer) => Ok(answer),
+        _ => Err(Unavailable::unexpected_reply()),
+    }
+}
+
+fn declined(shard: ShardId, why: Declined) -> RestoreError {
+    match why {
+        Declined::NotEmpty => RestoreError::NotEmpty { shard },
+        Declined::OtherBackup | Declined::OutOfOrder => RestoreError::Superseded { shard },
+        Declined::Damaged => {
+            let detail = format!("shard {shard} received other data than was sent");
+            DamagedBackup { at: 0, detail }.into()
+        }
     }
 }

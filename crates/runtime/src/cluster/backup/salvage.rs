@@ -184,9 +184,7 @@ impl Salvage {
             let mut after: Option<Vec<u8>> = None;
             loop {
                 let part = pinned.part(after.as_deref()).map_err(SalvageError::Storage)?;
-                if !part.chunk.is_empty() {
-                    write(writer.chunk(&part.chunk, part.pairs as usize).map_err(SalvageError::Io)?)?;
-                }
+                write(writer.part(&part).map_err(SalvageError::Io)?)?;
                 after = part.next;
                 if after.is_none() {
                     break;

@@ -117,11 +117,11 @@ async fn writes_wait_while_their_shard_is_held_and_go_on_once_it_is_pinned() {
     let CutAnswer::Pinned(head) = pinned else { panic!("not pinned") };
     assert_eq!((head.shard.0, head.effects), (part.group.0, 0));
     assert_eq!(part.add().await, before + 2, "it was done then");
-    assert_eq!(held.events(node).await, before, "what came later is not in it");
     assert_eq!(held.ask(node, CutAsk::Pin).await, CutAnswer::Spoiled, "a hold is good for one pin");
     assert_eq!(held.ask(node, CutAsk::Keep).await, CutAnswer::Done);
+    assert_eq!(held.events(node).await, before, "what came later is not in it");
+    assert_eq!(held.ask(node, CutAsk::Keep).await, CutAnswer::Spoiled, "the last part has released the pin");
     assert_eq!(held.ask(node, CutAsk::End).await, CutAnswer::Done);
-    assert_eq!(held.ask(node, CutAsk::Keep).await, CutAnswer::Spoiled);
     assert_eq!(held.ask(node, CutAsk::Read { after: None }).await, CutAnswer::Spoiled);
     assert_eq!(held.hold().await, None, "it has ended: what is on its way for it comes too late");
     part.cluster.shutdown().await;

@@ -1,12 +1,16 @@
-//! A shard's part in a backup: `pinned` reads it, `restore` writes it into another shard, and `reshard` divides it if the
-//! new cluster has another number of shards. `salvage` reads the replica of a stopped node. See
-//! docs/internals/design.md#backups.
+//! A shard's part in a backup: `pinned` reads it in the order that `segments` gives, `restore` writes it into another
+//! shard, and `reshard` divides it if the new cluster has another number of shards. `salvage` reads the replica of a
+//! stopped node. See docs/internals/design.md#backups.
 
 mod convert;
+mod cursor;
 mod pinned;
 mod reshard;
 mod restore;
 pub(crate) mod salvage;
+mod segments;
+#[cfg(test)]
+pub(crate) mod size_tests;
 #[cfg(test)]
 mod tests;
 mod types;

@@ -20,7 +20,10 @@ use crate::replica::{
 use bytes::Bytes;
 use quorate_entity::{ClusterId, EntityKey, GroupId, ShardId};
 use quorate_storage::Error;
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+};
 
 /// Maximum number of old chunks whose pairs may be in one new chunk.
 const MERGED_MAX: usize = 8;
@@ -59,7 +62,7 @@ struct OldShard {
 #[derive(Default)]
 struct Received {
     below: u64,
-    numbers: Vec<u64>,
+    numbers: BTreeSet<u64>,
 }
 
 #[derive(Default)]
@@ -184,7 +187,7 @@ impl Reshard {
                 let received = self.old[old].received.entry(source).or_default();
                 match number {
                     0 => received.below = decode(&value)?,
-                    number => received.numbers.push(number),
+                    number => received.numbers.extend([number]),
                 }
                 return Ok(None);
             }

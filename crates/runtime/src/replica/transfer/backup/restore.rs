@@ -8,6 +8,7 @@
 //! the same result.
 
 use super::{
+    cursor::Cursor,
     types::{BackupId, Origin, ShardHead, Sum, copied_kinds},
     validation,
 };
@@ -153,6 +154,11 @@ impl Restores {
     /// The backup that is being restored.
     pub fn backup(&self) -> Option<BackupId> {
         self.now.as_ref().map(|now| now.backup)
+    }
+
+    /// Number of chunks that the present restore has added.
+    pub(crate) fn chunks(&self) -> u64 {
+        self.now.as_ref().map_or(0, |now| now.sum.chunks)
     }
 
     /// True if clients may hold receipts for entries of another cluster's log.
@@ -344,9 +350,11 @@ impl AppliedState {
         self.unlisted = lists::Unlisted::default();
         let mut left = limit;
         for kind in copied_kinds() {
-            let rows = self.overlay.scan(kind.prefix(), kind.end(), left)?;
-            left -= rows.len();
-            for (key, _) in rows {
+            let mut rows = Cursor::of(kind);
+            while left > 0
+                && let Some((key, _)) = rows.next(&self.overlay)?
+            {
+                left -= 1;
                 if let Some((entity, sequence)) = keys::parse_history(&key) {
                     self.overlay.detach_from(&entity, sequence)?;
                 }
