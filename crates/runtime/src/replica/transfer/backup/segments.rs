@@ -21,7 +21,7 @@ use quorate_storage::Error;
 use std::collections::VecDeque;
 
 /// Maximum size of the entities in memory, in bytes. One more entity may exceed it.
-pub const SEGMENT_BYTES_MAX: usize = 32 << 20;
+pub const SEGMENT_BYTES_MAX: usize = 16 << 20;
 /// Size of the entities that one step reads, in bytes.
 const STEP_BYTES: usize = 512 << 10;
 /// A history is kept in memory up to this size, in bytes. The rest is read when it is sent.
