@@ -38,8 +38,7 @@ impl Points {
         let mut pauses = BTreeMap::new();
         for point in Point::ALL {
             counters::declare(&name(*point));
-            // A refusal never pauses. A draw for it would change the worlds that the patches in `bugs/` name.
-            if *point != Point::RefusedInRush && random.random_bool(PAUSED_SHARE) {
+            if random.random_bool(PAUSED_SHARE) {
                 pauses.insert(*point, (random.random_range(0.05..0.5), 1 << random.random_range(1..=12)));
             }
         }

@@ -95,6 +95,7 @@ pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithL
     let growing_to = cluster.growing_to();
     let mut warnings = cluster.network_warnings();
     warnings.extend(cluster.refusal_warnings());
+    warnings.extend(cluster.disk_warning());
     warnings.extend(too_many_nodes(nodes, &cluster.shards()).filter(|_| growing_to.is_none()));
     let notices = cluster.notices().iter().map(ToString::to_string).collect();
     let differences = cluster.setting_differences().into_iter();

@@ -184,6 +184,12 @@ impl Cluster {
         self.node().network_warnings()
     }
 
+    /// A sentence with the further space that this node's disk needs once, if it needs any.
+    #[doc(hidden)]
+    pub fn disk_warning(&self) -> Option<String> {
+        self.node().disk_warning()
+    }
+
     /// The values of the keys that have no field in [`Config`].
     #[doc(hidden)]
     pub fn added_keys(&self) -> &crate::config::AddedKeys {

@@ -71,7 +71,7 @@ pub(super) async fn watch(storage: Arc<dyn Storage>, member: Arc<OnceLock<InClus
 }
 
 /// The warning of a node whose disk has no room for the merges that would free space.
-pub(crate) fn missing_room(space: &DiskSpace) -> Option<String> {
+pub(super) fn missing_room(space: &DiskSpace) -> Option<String> {
     let missing_mib = space.missing_room_bytes().div_ceil(1 << 20);
     (missing_mib > 0).then(|| {
         format!(

@@ -100,6 +100,10 @@ impl Node {
         blocked.map(|member| blocked_gossip::warning(&member.name)).collect()
     }
 
+    pub fn disk_warning(&self) -> Option<String> {
+        super::disk::missing_room(self.storage.space())
+    }
+
     pub fn cut_links(&self) -> Vec<CutLink> {
         let members = self.known_members();
         let name = |node| members.iter().find(|member| member.node == node).map(|member| member.name.clone());
