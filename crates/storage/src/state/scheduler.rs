@@ -34,7 +34,7 @@ const LONG_PURGE_PIECES: u64 = 64;
 
 pub(super) struct Scheduler {
     pub work: Work,
-    /// The last one goes on first.
+    /// The last one that is not paused goes on first.
     merges: Vec<Planned>,
     estimates: HashMap<Partition, Estimate>,
     purges: VecDeque<Purge>,
@@ -63,6 +63,8 @@ enum Reason {
 struct Planned {
     merging: Merging,
     reason: Reason,
+    /// True while a pin keeps its inputs. Its steps would then only add copies of them.
+    is_paused: bool,
 }
 
 /// A merge that is due.
@@ -126,7 +128,8 @@ impl Scheduler {
             Reason::Tiers | Reason::Purge => false,
         };
         self.is_behind = most_tiers >= Some(BEHIND_TIERS) || self.merges.iter().any(is_urgent);
-        let did = match (self.merges.pop(), findings.mostly_hidden) {
+        let next = self.merges.iter().rposition(|merge| !merge.is_paused).map(|at| self.merges.remove(at));
+        let did = match (next, findings.mostly_hidden) {
             (Some(merge), _) => self.continue_merge(merge, room)?,
             (None, Some((partition, at))) => {
                 let has_fitted = self.work.drop_hidden_pairs(partition, at)?;
@@ -176,16 +179,24 @@ impl Scheduler {
         self.work.space.set_state(file_bytes, lists.iter().map(|(_, list)| list.len()).max().unwrap_or(0));
         let mut findings = Findings::default();
         for (partition, list) in &lists {
-            let ranges = self.merges.iter().map(|merge| &merge.merging).filter(|one| one.partition == *partition);
-            let first_free = ranges.map(|merging| merging.range(list).end).max();
             let estimate = self.estimates.entry(*partition).or_default();
-            if first_free.is_none() && estimate.is_outdated(list, pause) {
+            if estimate.is_outdated(list, pause) {
                 estimate.renew(list, &self.work)?;
             }
             let pins: Vec<&Pin> = pins.iter().map(|pin| &**pin).filter(|pin| pin.partition == *partition).collect();
             let pinned = run_ids(pins.iter().filter_map(|pin| pin.list().ok()));
             let piece_bytes = store.piece_bytes(list);
             let needs = Needs { tiers: list, garbage: &estimate.garbage, pinned: &pinned, piece_bytes, room };
+            let mut first_free = None;
+            for merge in self.merges.iter_mut().filter(|merge| merge.merging.partition == *partition) {
+                let range = merge.merging.range(list);
+                first_free = first_free.max(Some(range.end));
+                merge.is_paused = merge.reason != Reason::Purge && range.start < needs.frozen_tiers();
+                if merge.is_paused && needs.is_urgent() {
+                    pins.iter().for_each(|pin| pin.revoke());
+                    merge.is_paused = false;
+                }
+            }
             let may_try = estimate.failed_room_bytes.is_none_or(|failed| room.to_free_bytes > failed + failed / 4);
             let whole = match first_free {
                 None => reason_to_purge(self.purges.front_mut(), *partition, &needs)
@@ -218,8 +229,10 @@ impl Scheduler {
         let Some(Due { partition, list, range, reason, bytes }) = due.into_iter().min_by_key(|due| due.bytes) else {
             return;
         };
-        if self.merges.last().is_none_or(|merge| bytes < self.left_bytes(merge) / 2) {
-            self.merges.push(Planned { merging: Merging::new(&self.work.store, partition, &list, range), reason });
+        let running = self.merges.iter().rfind(|merge| !merge.is_paused);
+        if running.is_none_or(|merge| bytes < self.left_bytes(merge) / 2) {
+            let merging = Merging::new(&self.work.store, partition, &list, range);
+            self.merges.push(Planned { merging, reason, is_paused: false });
         }
     }
 

@@ -287,6 +287,23 @@ fn pin_holds_back_large_merges_and_gives_way_when_the_disk_gets_short() {
 }
 
 #[test]
+fn merge_in_progress_waits_for_a_new_pin() {
+    let mut lab = Lab::new(6);
+    lab.fill(500);
+    let live_bytes = lab.used_bytes();
+    lab.put((0..500).step_by(2));
+    assert!(lab.step() && lab.step());
+    let pin = lab.store.pin(K0);
+    let pinned_bytes = lab.used_bytes();
+    lab.settle();
+    assert_eq!(lab.used_bytes(), pinned_bytes);
+    drop(pin);
+    lab.settle();
+    assert!(lab.used_bytes() < live_bytes + live_bytes / 16);
+    lab.check();
+}
+
+#[test]
 fn full_disk_of_format_5_recovers_if_its_oldest_file_is_overwritten() {
     let mut lab = Lab::new(5);
     lab.put(0..1000);
