@@ -30,6 +30,9 @@ const LOSES_ROW: (f64, Range<u32>) = (0.15, 0..100);
 const ROW_IS_LOST: &str = "disk loses a row of a snapshot";
 const ROW_BY_ROW: &str = "disk deletes old generations row by row";
 const DROPS_STAGED: &str = "disk drops the files of a broken transfer";
+const KEEPS_MORE: &str = "disk keeps a longer journal for a replica";
+/// The entries of a group that a short journal keeps, and those that it keeps while a replica lacks them.
+const SHORT_JOURNAL: [u64; 2] = [64, 1_024];
 
 /// The time that a flush takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,12 +70,19 @@ pub struct Store {
     state_steps: Weak<Mutex<Steps>>,
     logs: Arc<Mutex<Logs>>,
     purge: Mutex<Purge>,
-    /// False for a store that refuses [`PurgeStep::DeleteBelow`] and [`PurgeStep::DeleteRange`], as sled does.
-    drops_files: bool,
+    kind: Kind,
     /// Number of chunks of snapshots that are stored whole before one loses a row.
     whole_chunks: Mutex<Option<u32>>,
     /// The time of the first checkpoint that was requested since the last write of state, and the number of requests.
     waiting_checkpoints: Mutex<Option<(Instant, u32)>>,
+}
+
+#[derive(Clone, Copy)]
+struct Kind {
+    /// False for a store that refuses [`PurgeStep::DeleteBelow`] and [`PurgeStep::DeleteRange`], as sled does.
+    drops_files: bool,
+    /// True if entries become outdated by their number, and not only by a purge.
+    has_short_journal: bool,
 }
 
 /// The number under which the journal has each group's log. A store in memory cannot forget a log, so a forgotten log is
@@ -92,10 +102,11 @@ struct Purge {
 
 impl Disk {
     /// Creates an empty disk.
-    pub fn new(seed: u64) -> Self {
-        [ROW_IS_LOST, ROW_BY_ROW, DROPS_STAGED].into_iter().for_each(counters::declare);
+    pub fn new(seed: u64, has_short_journal: bool) -> Self {
+        [ROW_IS_LOST, ROW_BY_ROW, DROPS_STAGED, KEEPS_MORE].into_iter().for_each(counters::declare);
         let (mut random, speeds) = (StdRng::seed_from_u64(seed), watch::Sender::new(Speeds::USUAL));
-        let store = Store::open(None, seed.is_multiple_of(2), &speeds, &mut random);
+        let kind = Kind { drops_files: seed.is_multiple_of(2), has_short_journal };
+        let store = Store::open(None, kind, &speeds, &mut random);
         Self { store, speeds, random }
     }
 
@@ -109,23 +120,18 @@ impl Disk {
 
     /// Discards unflushed writes. The old store returns errors from now on.
     pub fn cut_power(&mut self) {
-        self.store = Store::open(Some(&self.store), self.store.drops_files, &self.speeds, &mut self.random);
+        self.store = Store::open(Some(&self.store), self.store.kind, &self.speeds, &mut self.random);
     }
 
     /// Discards everything.
     pub fn wipe(&mut self) {
-        self.store = Store::open(None, self.store.drops_files, &self.speeds, &mut self.random);
+        self.store = Store::open(None, self.store.kind, &self.speeds, &mut self.random);
     }
 }
 
 impl Store {
     /// An empty store, or one with the durable writes of `crashed`.
-    fn open(
-        crashed: Option<&Self>,
-        drops_files: bool,
-        speeds: &watch::Sender<Speeds>,
-        random: &mut StdRng,
-    ) -> Arc<Self> {
+    fn open(crashed: Option<&Self>, kind: Kind, speeds: &watch::Sender<Speeds>, random: &mut StdRng) -> Arc<Self> {
         let mut part = |crashed: Option<&MemoryStorage>, speed: fn(&Speeds) -> Speed| {
             let wake = Arc::new(Notify::new());
             let waker = wake.clone();
@@ -146,7 +152,7 @@ impl Store {
             state_steps,
             logs: Arc::new(Mutex::new(crashed.map(|store| store.logs.lock().clone()).unwrap_or_default())),
             purge: Mutex::default(),
-            drops_files,
+            kind,
             waiting_checkpoints: Mutex::default(),
             whole_chunks: Mutex::new(random.random_bool(LOSES_ROW.0).then(|| random.random_range(LOSES_ROW.1))),
         })
@@ -182,6 +188,13 @@ impl Store {
         };
         rows.iter().any(|(key, value)| has(key) || has(value))
             || entries.any(|entry| has(&entry.payload) || is_in_frame(&entry.payload))
+    }
+
+    /// The last entry in the segments that a purge is about to delete.
+    fn expired(&self, group: GroupId) -> Option<u64> {
+        let purge = self.purge.lock();
+        let (end, present) = (purge.ends.get(&group).filter(|_| purge.is_expired)?, self.group(group).entries);
+        (present.start..present.end.min(*end)).next_back()
     }
 
     fn log_of(&self, group: GroupId) -> GroupId {
@@ -261,9 +274,21 @@ impl Storage for Store {
     }
 
     fn outdated(&self, group: GroupId) -> Option<u64> {
-        let purge = self.purge.lock();
-        let (end, present) = (purge.ends.get(&group).filter(|_| purge.is_expired)?, self.group(group).entries);
-        (present.start..present.end.min(*end)).next_back()
+        let present = self.group(group).entries;
+        let too_many = (present.start..present.end.saturating_sub(SHORT_JOURNAL[0])).next_back();
+        self.expired(group).max(too_many.filter(|_| self.kind.has_short_journal))
+    }
+
+    fn may_keep_more(&self) -> bool {
+        let fits = |group| {
+            let present = self.group(group).entries;
+            present.end - present.start < SHORT_JOURNAL[1]
+        };
+        let may = self.kind.has_short_journal && !self.purge.lock().is_expired && groups().all(fits);
+        if may {
+            counters::count(KEEPS_MORE);
+        }
+        may
     }
 
     fn space(&self) -> &DiskSpace {
@@ -286,12 +311,12 @@ impl Storage for Store {
                 *self.purge.lock() = Purge { ends, is_expired: false };
             }
             PurgeStep::ExpireSegments => self.purge.lock().is_expired = true,
-            PurgeStep::DeleteSegments if groups().any(|group| self.outdated(group).is_some()) => {
+            PurgeStep::DeleteSegments if groups().any(|group| self.expired(group).is_some()) => {
                 return done(Err(Error::Refused { detail: "a group still needs old entries".into() }));
             }
             PurgeStep::DeleteSegments => *self.purge.lock() = Purge::default(),
             PurgeStep::RewriteState => return self.state.submit(Write::State(Vec::new()), done),
-            PurgeStep::DeleteBelow(_) | PurgeStep::DeleteRange(_) if !self.drops_files => {
+            PurgeStep::DeleteBelow(_) | PurgeStep::DeleteRange(_) if !self.kind.drops_files => {
                 counters::count(ROW_BY_ROW);
                 return done(Err(Error::Refused { detail: "this store has no files to drop".into() }));
             }

@@ -15,6 +15,8 @@ pub struct Settings {
     pub config: Config,
     /// The `node.owner_priority` of the first machine. The others have the default.
     pub first_priority: u32,
+    /// True if the disks limit the logs, as `storage.journal_kept` does.
+    pub has_short_journal: bool,
     /// True if the world has no faults: see [`crate::planned`].
     pub is_planned: bool,
 }
@@ -43,17 +45,19 @@ impl Settings {
         config.storage.purge_after = Duration::from_secs(one_of(random, &[16, 60, 7 * 24 * 3_600]));
         config.replication.leader_leases = one_of(random, &[false, false, false, false, true]);
         let round_trip = Duration::from_millis(one_of(random, &[0, 0, 0, 0, 0, 0, 20, 100, 250, 300]));
-        Self { founders, round_trip, config, first_priority: one_of(random, &[1, 1, 1, 1, 0, 2]), is_planned: false }
+        let first_priority = one_of(random, &[1, 1, 1, 1, 0, 2]);
+        let has_short_journal = config.replication.entries_kept > 64 && one_of(random, &[false, true]);
+        Self { founders, round_trip, config, first_priority, has_short_journal, is_planned: false }
     }
 
     /// The round trip is long enough for replies to be on their way, and short enough for the timeout of a write.
     pub fn draw_planned(seed: u64, founders: Option<usize>) -> Self {
         let random = &mut StdRng::seed_from_u64(seed ^ 0x91A5);
         let round_trip = Duration::from_millis(one_of(random, &[2, 20, 50]));
-        let Self { founders, mut config, first_priority, .. } = Self::draw(seed, founders);
+        let Self { founders, mut config, first_priority, has_short_journal, .. } = Self::draw(seed, founders);
         // A lower limit would refuse some of the load.
         config.shard.checkpoint_bytes = config.shard.checkpoint_bytes.max(ByteSize::kib(32));
-        Self { founders, round_trip, config, first_priority, is_planned: true }
+        Self { founders, round_trip, config, first_priority, has_short_journal, is_planned: true }
     }
 }
 

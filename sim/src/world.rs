@@ -104,8 +104,10 @@ impl World {
     }
 
     fn with(settings: Settings, seed: u64, gateway: Gateway) -> Arc<Self> {
+        let has_short_journal = settings.has_short_journal;
         let slot = |i: usize| {
-            let ((clock, hand), disk) = (Clock::movable(), Disk::new(seed.wrapping_mul(31).wrapping_add(i as u64)));
+            let (clock, hand) = Clock::movable();
+            let disk = Disk::new(seed.wrapping_mul(31).wrapping_add(i as u64), has_short_journal);
             let (slow_at, process, up) = (None, None, None);
             Mutex::new(Slot {
                 role: Role::Spare,

@@ -2,10 +2,13 @@
 //!
 //! A scan must pass each deletion, and the values that it hides. Queues leave many of them in one place, which can be a
 //! small share of the partition. So the compactor cuts a gap out of all tiers, and the next scan passes nothing there.
+//!
+//! Scans, merges and the estimates of garbage note where a gap may begin. New deletions are soon merged, so a gap of many
+//! small rows is cut before it grows long, even if nobody scans it.
 
 use super::{
     manifest::{Partition, partition},
-    merge::Merge,
+    merge::{Merge, PAIR_COST_BYTES},
     run::Source,
     tier::Tier,
 };
@@ -15,6 +18,8 @@ use std::{collections::BTreeSet, sync::Arc};
 
 /// Deletions in a row are a gap if passing them costs this much: see [`Merge::cost_bytes`].
 pub(super) const GAP_BYTES: u64 = 256 << 10;
+/// So many deletions in a row are a gap, unless an older tier has live pairs between them.
+const GAP_DELETIONS: u64 = GAP_BYTES / (2 * PAIR_COST_BYTES);
 /// A longer gap is cut in several steps.
 const STEP_BYTES_MAX: u64 = 64 << 20;
 /// Further keys are dropped. The next scan notes them again.
@@ -43,6 +48,25 @@ impl Gaps {
 
     pub fn take(&self) -> Option<(Partition, Vec<u8>)> {
         self.0.lock().pop_first()
+    }
+}
+
+/// Notes the long rows of deletions among the pairs that a merge writes.
+#[derive(Default)]
+pub(super) struct DeletionsInRow {
+    first: Vec<u8>,
+    count: u64,
+}
+
+impl DeletionsInRow {
+    pub fn add(&mut self, key: &[u8], is_deletion: bool, gaps: &Gaps) {
+        self.count = if is_deletion { self.count + 1 } else { 0 };
+        if self.count == 1 {
+            key.clone_into(&mut self.first);
+        } else if self.count > GAP_DELETIONS {
+            gaps.note(key, &self.first);
+            self.count = 0;
+        }
     }
 }
 

@@ -279,6 +279,15 @@ mod tests {
     }
 
     #[test]
+    fn cut_piece_has_the_documented_form() {
+        let entry = Entry { id: 1, root: Place { offset: 7, bytes: 3 }, plain_bytes: 40 };
+        let cut = Extent { from: b"a".into(), end: Some(b"bc".into()), bytes: 5, is_cut: true, ..Extent::default() };
+        let numbers = [&1_u64.to_le_bytes()[..], &7_u64.to_le_bytes(), &3_u32.to_le_bytes(), &40_u64.to_le_bytes()];
+        let expected = [&[0xfe; 8][..], &numbers.concat(), &5_u64.to_le_bytes(), b"\x03\x01\0a\x02\0bc"].concat();
+        assert_eq!(encode_pieces([(0, entry, &cut)].into_iter())[4..], expected);
+    }
+
+    #[test]
     fn lists_and_roots_come_back_and_damage_is_noticed() {
         let entry = |id| Entry { id, root: Place { offset: 2 * id, bytes: 3 }, plain_bytes: 2 * id + 3 };
         let mixed = vec![Entry { plain_bytes: 90, ..entry(1) }, entry(2)];

@@ -10,7 +10,7 @@ use crate::{Error, state_changes::Pair};
 use std::{cmp::Ordering, sync::Arc};
 
 /// Passing a pair takes about as long as reading this many bytes of its value.
-const PAIR_COST_BYTES: u64 = 128;
+pub(super) const PAIR_COST_BYTES: u64 = 128;
 
 /// The pairs of several tiers in key order. If several tiers have a key, the newest one counts.
 pub(super) struct Merge {

@@ -161,7 +161,7 @@ impl Scheduler {
         outcome.or_else(|error| if matches!(error, Error::Refused { .. }) { Ok(()) } else { Err(error) })
     }
 
-    /// Returns `true` if a scan or an estimate had noted a gap.
+    /// Returns `true` if a gap was noted.
     fn cut_gap(&mut self) -> Result<bool, Error> {
         let Some((partition, from)) = self.work.store.0.gaps.take() else { return Ok(false) };
         if self.work.cut_gap(partition, &from)? {

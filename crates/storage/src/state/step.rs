@@ -1,7 +1,8 @@
 //! Writes the output of one step of a merge. No list changes here.
 
 use super::{
-    StateStore, block::Block, filter, find, merge::Merge, piece::Piece, run::Source, tier::Tier, writer::Writer,
+    StateStore, block::Block, filter, find, gaps::DeletionsInRow, merge::Merge, piece::Piece, run::Source, tier::Tier,
+    writer::Writer,
 };
 use crate::{Error, journal::engine::failed};
 use std::{
@@ -83,6 +84,7 @@ impl<'a> Step<'a> {
         let mut writer: Option<Writer<'a>> = None;
         let mut finished_bytes = 0;
         let mut read_bytes = 0;
+        let mut deletions = DeletionsInRow::default();
         while let Some((key, value)) = pairs.pair() {
             let written_bytes = finished_bytes + writer.as_ref().map_or(0, Writer::bytes);
             if written_bytes > self.room_bytes || self.closing.load(Ordering::Relaxed) {
@@ -102,6 +104,7 @@ impl<'a> Step<'a> {
             } else {
                 if self.is_needed(key, value)? {
                     self.open(&mut writer)?.push(key, value)?;
+                    deletions.add(key, value.is_none(), &self.store.0.gaps);
                 } else {
                     read_bytes += pairs.cost_bytes();
                 }

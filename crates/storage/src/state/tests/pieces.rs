@@ -221,6 +221,23 @@ fn gap_that_a_scan_has_passed_is_cut_out_without_a_merge() {
 }
 
 #[test]
+fn gap_of_small_rows_is_cut_out_before_any_scan() {
+    const ROWS: usize = 6000;
+    let row = |number: usize| format!("k0-{number:06}").into_bytes();
+    let mut lab = Lab::new(6);
+    lab.apply((0..ROWS).map(|number| (row(number), Some(Bytes::new()))).collect());
+    // Beside these values, the estimates of garbage hardly ever meet a row.
+    lab.fill(20_000);
+    for first in (0..ROWS).step_by(100) {
+        lab.apply((first..first + 100).map(|number| (row(number), None)).collect());
+        lab.settle();
+        let passed = deletions_passed(&lab.store, b"k0-");
+        assert!(passed < 2500, "a scan would pass {passed} deletions");
+    }
+    lab.reopen(6).check();
+}
+
+#[test]
 fn small_tiers_are_merged_during_a_large_merge() {
     let mut lab = Lab::new(6);
     lab.fill(1000);
