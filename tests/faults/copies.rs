@@ -2,7 +2,7 @@
 
 use crate::{
     audit::audit,
-    harness::{Cluster, Node, copy, shared_turn},
+    harness::{Cluster, Node, PATIENCE, copy, shared_turn, wait_until},
     shop::{self, Load},
 };
 use serde_json::Value;
@@ -37,6 +37,13 @@ async fn member(node: &Node, name: &str) -> Value {
     members.into_iter().find(|member| member["name"] == name).unwrap_or_else(|| panic!("{name} is no member"))
 }
 
+/// The member after its first restart. A node's list follows the catalog once a second, also on a node that is ready.
+async fn restarted_member(node: &Node, name: &str) -> Value {
+    let is_listed = || async { member(node, name).await["incarnation"] != 1 };
+    wait_until(&format!("{} lists the restart of {name}", node.name), PATIENCE, is_listed).await;
+    member(node, name).await
+}
+
 #[tokio::test]
 async fn a_copied_directory_is_refused_next_to_the_original_which_goes_on() {
     let _turn = shared_turn().await;
@@ -56,7 +63,7 @@ async fn a_copied_directory_is_refused_next_to_the_original_which_goes_on() {
     original.kill9();
     original.restart();
     original.wait_ready("after its death").await;
-    assert_eq!(member(original, "n3").await["incarnation"], 2);
+    assert_eq!(restarted_member(original, "n3").await["incarnation"], 2);
     audit(&cluster, &load.finish().await).await;
 }
 
@@ -127,5 +134,5 @@ async fn of_two_processes_of_one_node_the_older_one_ends() {
     let load = Load::start(&cluster, "two", 4);
     load.wait_more(20, "with the newer process").await;
     load.finish().await;
-    assert_eq!(member(cluster.node(0), "n3").await["address"], twin.listen);
+    assert_eq!(restarted_member(cluster.node(0), "n3").await["address"], twin.listen);
 }
