@@ -121,13 +121,14 @@ async fn a_copy_that_was_taken_since_the_last_start_is_told_by_what_the_node_ack
 #[tokio::test]
 async fn of_two_processes_of_one_node_the_older_one_ends() {
     let _turn = shared_turn().await;
-    let cluster = Cluster::start(3).await;
+    // The links to the original break during the twin's second round of questions, which outlasts the twin's patience.
+    let cluster = Cluster::start_with(3, &["--set", "transport.dead_after=1500ms"]).await;
     shop::stock_up(cluster.node(0)).await;
     let original = cluster.node(2);
     let twin = cluster.another("n3");
     original.pause();
     copy(&original.data_dir(), &twin.data_dir());
-    twin.restart();
+    twin.restart_with(&["--set", "transport.dead_after=1s"]);
     twin.wait_ready("as nobody hears the original").await;
     original.resume();
     assert_refused(original, &["not its newest"]).await;

@@ -142,9 +142,11 @@ impl Node {
         // After a crash of the node, its links on other nodes break within this time.
         let patience = self.config().transport.dead_after * 2;
         let (mut pause, mut runs_since, mut is_told) = (ROUND_MIN, None, false);
+        // A round waits long for a silent node, so the other answers may be as old as the question.
+        let mut asked_at = Instant::now();
         loop {
             if let Some(address) = &opinions.runs_at {
-                if runs_since.get_or_insert_with(Instant::now).elapsed() > patience {
+                if asked_at > *runs_since.get_or_insert_with(Instant::now) + patience {
                     return Err(blame(self.config(), &runs_already(&identity.name, address)));
                 }
             } else if let Some(why) = &opinions.old_directory {
@@ -167,6 +169,7 @@ impl Node {
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(ROUND_MAX);
             let start = (self.boot_id(), self.this_start());
+            asked_at = Instant::now();
             opinions = ask(&self.others(), &self.transport, &self.storage, identity, start).await?;
         }
     }
