@@ -24,15 +24,15 @@ async fn low_stock_is_found_beyond_the_first_page() {
     browser.wait("says('tea-100') && !says('tea-099')").await;
 
     // The search reads all SKUs, so the page does not repeat it by itself.
-    cluster.node(0).put("/v1/inventory/coffee", &json!({"on_hand": 0})).await;
+    cluster.node(0).put("/v1/inventory/water", &json!({"on_hand": 0})).await;
     browser.evaluate("var isRepeated = false; repeat().then(() => { isRepeated = true; }); 1").await;
     browser.wait("isRepeated").await;
-    assert_eq!(browser.evaluate("says('coffee')").await, false);
+    assert_eq!(browser.evaluate("says('water')").await, false);
     browser.press("Search again").await;
-    browser.read_in(LEVELS, "coffee").await;
+    browser.read_in(LEVELS, "water").await;
 
     browser.evaluate("history.back()").await;
-    browser.wait("says('tea-098') && !document.querySelector('[name=only]').checked").await;
+    browser.wait("says('tea-099') && !document.querySelector('[name=only]').checked").await;
     browser.close().await;
 }
 
