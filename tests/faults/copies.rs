@@ -121,7 +121,7 @@ async fn a_copy_that_was_taken_since_the_last_start_is_told_by_what_the_node_ack
 #[tokio::test]
 async fn of_two_processes_of_one_node_the_older_one_ends() {
     let _turn = shared_turn().await;
-    // The links to the original break during the twin's second round of questions, which outlasts the twin's patience.
+    // The links to the original break during the twin's second round of questions. That round ends late.
     let cluster = Cluster::start_with(3, &["--set", "transport.dead_after=1500ms"]).await;
     shop::stock_up(cluster.node(0)).await;
     let original = cluster.node(2);

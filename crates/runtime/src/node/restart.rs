@@ -142,7 +142,7 @@ impl Node {
         // After a crash of the node, its links on other nodes break within this time.
         let patience = self.config().transport.dead_after * 2;
         let (mut pause, mut runs_since, mut is_told) = (ROUND_MIN, None, false);
-        // A round waits long for a silent node, so the other answers may be as old as the question.
+        // A round ends late if one node is silent. The other answers are old by then, so the round's start counts.
         let mut asked_at = Instant::now();
         loop {
             if let Some(address) = &opinions.runs_at {

@@ -51,7 +51,7 @@ impl Gaps {
     }
 }
 
-/// Notes the long rows of deletions among the pairs that a merge writes.
+/// Counts the consecutive deletions that a merge writes, and notes a possible gap when they are many.
 #[derive(Default)]
 pub(super) struct DeletionsInRow {
     first: Vec<u8>,
