@@ -52,6 +52,7 @@ struct Inner {
     state_bytes: AtomicU64,
     state_tiers: AtomicU64,
     missing_room_bytes: AtomicU64,
+    is_outgrowing_merges: AtomicBool,
     faults: Faults,
 }
 
@@ -119,6 +120,7 @@ impl DiskSpace {
             state_bytes: AtomicU64::new(0),
             state_tiers: AtomicU64::new(0),
             missing_room_bytes: AtomicU64::new(0),
+            is_outgrowing_merges: AtomicBool::new(false),
             faults,
         }))
     }
@@ -222,6 +224,16 @@ impl DiskSpace {
 
     pub(super) fn set_missing_room(&self, bytes: u64) {
         self.0.missing_room_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    pub(super) fn set_outgrowing_merges(&self, is_outgrowing: bool) {
+        self.0.is_outgrowing_merges.store(is_outgrowing, Ordering::Relaxed);
+    }
+
+    /// Returns `true` while writes add to the state's files faster than merges remove their garbage.
+    #[doc(hidden)]
+    pub fn is_outgrowing_merges(&self) -> bool {
+        self.0.is_outgrowing_merges.load(Ordering::Relaxed)
     }
 
     /// Size of the files of the state; 0 with the engine `sled`.

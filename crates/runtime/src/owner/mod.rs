@@ -11,6 +11,7 @@
 //! term, and its actors are discarded with it.
 
 pub mod actor;
+mod bulk_writes;
 pub mod comparison;
 pub mod cut;
 mod drain;

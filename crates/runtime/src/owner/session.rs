@@ -3,6 +3,7 @@
 use super::{
     OtherShards,
     actor::InFlight,
+    bulk_writes,
     drain::{Counted, DRAIN_MAX, FINISH_MAX, InProgress},
     feed::{self, OwnedFeed},
     gauges,
@@ -266,14 +267,26 @@ impl Session {
     /// Passes a command to its entity's actor. The returned future waits for the answer. It does not hold the command,
     /// because many other futures contain it.
     pub fn command(self: &Arc<Self>, request: CommandRequest) -> impl Future<Output = CommandReply> {
-        match self.large_commands.as_ref().filter(|_| LargeCommands::must_wait(&request)) {
-            None => Either::Left(reply_of(self.begin(request))),
-            Some(large) => Either::Right(Box::pin(async move {
-                match large.room(self, request.command.bytes.len()).await {
-                    Ok(_room) => reply_of(self.begin(request)).await,
-                    Err(_) => self.overloaded(&request, "node.memory_max"),
-                }
-            })),
+        if self.must_wait(&request) {
+            Either::Right(Box::pin(self.command_after_waits(request)))
+        } else {
+            Either::Left(reply_of(self.begin(request)))
+        }
+    }
+
+    fn must_wait(&self, request: &CommandRequest) -> bool {
+        let waits_for_memory = self.large_commands.is_some() && LargeCommands::must_wait(request);
+        waits_for_memory || (bulk_writes::is_bulk(request) && self.group.is_outgrowing_merges())
+    }
+
+    async fn command_after_waits(self: &Arc<Self>, request: CommandRequest) -> CommandReply {
+        bulk_writes::wait_for_merges(|| self.group.is_outgrowing_merges(), self.options.command_timeout).await;
+        let Some(large) = self.large_commands.as_ref().filter(|_| LargeCommands::must_wait(&request)) else {
+            return reply_of(self.begin(request)).await;
+        };
+        match large.room(self, request.command.bytes.len()).await {
+            Ok(_room) => reply_of(self.begin(request)).await,
+            Err(_) => self.overloaded(&request, "node.memory_max"),
         }
     }
 
@@ -301,7 +314,7 @@ impl Session {
 
     /// Like [`Session::command`]. `None` if the command is refused, or would have to wait for room.
     pub fn offer(self: &Arc<Self>, request: CommandRequest) -> Option<oneshot::Receiver<CommandReply>> {
-        if self.large_commands.is_some() && LargeCommands::must_wait(&request) {
+        if self.must_wait(&request) {
             return None;
         }
         let (permit, (caller, answered)) = (self.admit(&request).ok()?, oneshot::channel());

@@ -68,6 +68,11 @@ impl Replicas {
         self.0.space.is_low()
     }
 
+    /// True while this node's state grows faster than its merges remove the garbage.
+    pub fn is_outgrowing_merges_here(&self) -> bool {
+        self.0.space.is_outgrowing_merges()
+    }
+
     /// Records a follower's report about its disk.
     pub fn heard(&self, follower: NodeId, is_full: bool) {
         if self.0.group == GroupId::CATALOG || self.is_full(follower) == is_full {

@@ -275,6 +275,11 @@ impl Group {
         self.replicas.is_full_here()
     }
 
+    /// True while this node's state grows faster than its merges remove the garbage.
+    pub fn is_outgrowing_merges(&self) -> bool {
+        self.replicas.is_outgrowing_merges_here()
+    }
+
     /// True if the follower had no disk space when it last answered this leader.
     pub fn is_full(&self, follower: NodeId) -> bool {
         self.replicas.is_full(follower)

@@ -31,6 +31,10 @@ const ESTIMATE_GROWTH_PARTS: u64 = 32;
 const ESTIMATE_PAUSE: Duration = Duration::from_millis(500);
 /// A purge rests between its steps while it has more than this many of the smallest pieces left.
 const LONG_PURGE_PIECES: u64 = 64;
+/// While garbage is collected, the files may grow by this part of their size before bulk writers wait,
+const GROWTH_PARTS: u64 = 32;
+/// and at least by this many of the smallest pieces.
+const GROWTH_PIECES_MIN: u64 = 16;
 
 pub(super) struct Scheduler {
     pub work: Work,
@@ -38,6 +42,8 @@ pub(super) struct Scheduler {
     merges: Vec<Planned>,
     estimates: HashMap<Partition, Estimate>,
     purges: VecDeque<Purge>,
+    /// The size that the files should keep until no garbage is left to collect.
+    file_bytes_max: Option<u64>,
     /// True if merges must catch up with the writes.
     pub is_behind: bool,
 }
@@ -101,11 +107,20 @@ struct Findings {
     mostly_hidden: Option<(Partition, usize)>,
     missing_room_bytes: u64,
     is_short: bool,
+    /// The size of all files.
+    file_bytes: u64,
 }
 
 impl Scheduler {
     pub fn new(work: Work) -> Self {
-        Self { work, merges: Vec::new(), estimates: HashMap::new(), purges: VecDeque::new(), is_behind: false }
+        Self {
+            work,
+            merges: Vec::new(),
+            estimates: HashMap::new(),
+            purges: VecDeque::new(),
+            file_bytes_max: None,
+            is_behind: false,
+        }
     }
 
     /// Takes one step of bounded size.
@@ -121,6 +136,7 @@ impl Scheduler {
             self.revoke_pins_of_old_files();
         }
         let most_tiers = findings.due.iter().map(|due| due.range.len()).max();
+        self.limit_growth(&findings);
         self.begin_smallest(findings.due);
         let is_urgent = |merge: &Planned| match merge.reason {
             Reason::UrgentGarbage => true,
@@ -177,7 +193,7 @@ impl Scheduler {
         let pause = ESTIMATE_PAUSE * lists.len() as u32;
         let file_bytes = lists.iter().map(|(_, list)| file_bytes(list)).sum();
         self.work.space.set_state(file_bytes, lists.iter().map(|(_, list)| list.len()).max().unwrap_or(0));
-        let mut findings = Findings::default();
+        let mut findings = Findings { file_bytes, ..Findings::default() };
         for (partition, list) in &lists {
             let estimate = self.estimates.entry(*partition).or_default();
             if estimate.is_outdated(list, pause) {
@@ -225,6 +241,19 @@ impl Scheduler {
         }
     }
 
+    /// Tells the writers whether they outrun the merges of garbage. A light load never does, however long a merge takes.
+    fn limit_growth(&mut self, findings: &Findings) {
+        let running = self.merges.iter().filter(|merge| !merge.is_paused).map(|merge| merge.reason);
+        let mut reasons = running.chain(findings.due.iter().map(|due| due.reason));
+        if reasons.any(Reason::frees_space) {
+            let growth_min = GROWTH_PIECES_MIN * self.work.store.piece_bytes_min();
+            self.file_bytes_max.get_or_insert(findings.file_bytes + growth_min.max(findings.file_bytes / GROWTH_PARTS));
+        } else {
+            self.file_bytes_max = None;
+        }
+        self.work.space.set_outgrowing_merges(self.file_bytes_max.is_some_and(|max| findings.file_bytes > max));
+    }
+
     fn begin_smallest(&mut self, due: Vec<Due>) {
         let Some(Due { partition, list, range, reason, bytes }) = due.into_iter().min_by_key(|due| due.bytes) else {
             return;
@@ -237,7 +266,7 @@ impl Scheduler {
     }
 
     fn continue_merge(&mut self, merge: Planned, room: Room) -> Result<Did, Error> {
-        let frees_space = matches!(merge.reason, Reason::Garbage | Reason::UrgentGarbage);
+        let frees_space = merge.reason.frees_space();
         let stepped =
             self.work.merge(&merge.merging, if frees_space { room.to_free_bytes } else { room.free_bytes })?;
         let is_long = self.left_bytes(&merge) > LONG_PURGE_PIECES * self.work.store.piece_bytes_min();
@@ -273,6 +302,12 @@ impl Scheduler {
 
     fn left_bytes(&self, merge: &Planned) -> u64 {
         merge.merging.left_bytes(&self.work.store.list(merge.merging.partition))
+    }
+}
+
+impl Reason {
+    fn frees_space(self) -> bool {
+        matches!(self, Self::Garbage | Self::UrgentGarbage)
     }
 }
 

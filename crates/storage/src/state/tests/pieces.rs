@@ -255,6 +255,33 @@ fn small_tiers_are_merged_during_a_large_merge() {
 }
 
 #[test]
+fn only_writes_that_outrun_the_merges_of_garbage_are_told_to_wait() {
+    for (values_per_step, expects_wait) in [(1, false), (40, true)] {
+        let mut lab = Lab::new(6);
+        lab.fill(1000);
+        let live_bytes = lab.used_bytes();
+        let mut has_waited = false;
+        let mut written = 0;
+        while written < 600 * (1 + usize::from(expects_wait)) {
+            if lab.scheduler.work.space.is_outgrowing_merges() {
+                has_waited = true;
+            } else {
+                let numbers: Vec<usize> = (0..values_per_step).map(|_| lab.random.random_range(0..1000)).collect();
+                lab.put(numbers);
+                written += values_per_step;
+            }
+            lab.step();
+            lab.step();
+        }
+        lab.settle();
+        lab.check();
+        assert_eq!(has_waited, expects_wait);
+        assert!(!lab.scheduler.work.space.is_outgrowing_merges());
+        assert!(lab.peak_bytes <= live_bytes * 8 / 5, "{} bytes for {live_bytes}", lab.peak_bytes);
+    }
+}
+
+#[test]
 fn writes_wait_while_very_many_tiers_are_due() {
     let mut lab = Lab::new(6);
     (0..policy::BEHIND_TIERS).for_each(|number| lab.put([number]));
