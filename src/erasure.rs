@@ -50,7 +50,7 @@ fn with_retention(
 }
 
 /// Writes the records of erasures beside the backups, if the nodes have a store.
-#[cfg(feature = "cli")]
+#[cfg(feature = "program")]
 fn recorder(config: &Config) -> Result<Option<Recorder>, StartError> {
     let store = config.backup.store().map_err(|error| StartError::Config(format!("`backup.to`: {error}")))?;
     let Some(store) = store else { return Ok(None) };
@@ -64,18 +64,18 @@ fn recorder(config: &Config) -> Result<Option<Recorder>, StartError> {
     Ok(Some(recorder))
 }
 
-#[cfg(not(feature = "cli"))]
+#[cfg(not(feature = "program"))]
 fn recorder(_: &Config) -> Result<Option<Recorder>, StartError> {
     Ok(None)
 }
 
 /// The latest two backups always stay, and old ones are deleted only after a new one.
-#[cfg(feature = "cli")]
+#[cfg(feature = "program")]
 fn backups_kept(config: &Config) -> Duration {
     config.backup.keep.max(config.backup.every).saturating_add(config.backup.every)
 }
 
-#[cfg(not(feature = "cli"))]
+#[cfg(not(feature = "program"))]
 fn backups_kept(_: &Config) -> Duration {
     Duration::ZERO
 }

@@ -70,13 +70,16 @@
 //! | `work` | [`work`], with its routes |
 //! | `shop` | [`shop`], with its routes |
 //! | `grpc` | gRPC for tasks, documents and orders, on the port of the HTTP interface |
-//! | `cli` | the command |
+//! | `program` | `Program`, which gives an app the whole command line; scheduled backups |
+//! | `cli` | the command `quorate` |
 
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::disallowed_methods))]
 
 #[cfg(feature = "cli")]
 pub mod cli;
+#[cfg(all(feature = "program", not(feature = "cli")))]
+mod cli;
 pub mod cluster;
 mod compat;
 pub mod config;
@@ -90,6 +93,8 @@ mod signals;
 #[cfg(feature = "work")]
 pub mod work;
 
+#[cfg(feature = "program")]
+pub use cli::Program;
 pub use cluster::{
     App, AskError, AskOptions, Builder, Cluster, Consistency, EntityRef, Idempotency, TaskContext, TaskError,
     Unavailable, app,
@@ -130,6 +135,11 @@ struct Readme;
 #[cfg(doctest)]
 #[doc = include_str!("../docs/rust/library.md")]
 struct Guide;
+
+/// Compiles the Rust blocks of the page about programs.
+#[cfg(doctest)]
+#[doc = include_str!("../docs/rust/program.md")]
+struct ProgramGuide;
 
 /// Compiles the Rust blocks of the page about entities.
 #[cfg(doctest)]

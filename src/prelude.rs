@@ -1,5 +1,7 @@
 //! The names that most programs need: `use quorate::prelude::*`.
 
+#[cfg(feature = "program")]
+pub use crate::Program;
 #[cfg(feature = "http")]
 pub use crate::http::{
     IdempotencyKey,

@@ -1,4 +1,4 @@
-//! The signals that stop this process.
+//! The signals that stop this process, and those that do not.
 
 use std::{fmt, io};
 use tokio::{
@@ -48,7 +48,7 @@ impl Signals {
     }
 
     /// Also listens for the end of stdin, which means that the parent process is gone.
-    #[cfg(feature = "cli")]
+    #[cfg(feature = "program")]
     #[must_use]
     pub fn and_stdin(mut self) -> Self {
         use std::io::Read;
@@ -74,6 +74,26 @@ impl Signals {
             }
         }
     }
+}
+
+/// Tools send a daemon these signals to make it reload its files or reopen its log. By default, they would end the process.
+pub(crate) fn survive_reload_signals() -> Result<(), ListenError> {
+    let all = [
+        ("SIGHUP", SignalKind::hangup()),
+        ("SIGUSR1", SignalKind::user_defined1()),
+        ("SIGUSR2", SignalKind::user_defined2()),
+    ];
+    for (name, kind) in all {
+        let mut received = signal(kind).map_err(ListenError)?;
+        quorate_net::__private::supervision::spawn(async move {
+            while received.recv().await.is_some() {
+                tracing::info!(
+                    "{name} is ignored: certificates and token files reload by themselves, and settings need a restart"
+                );
+            }
+        });
+    }
+    Ok(())
 }
 
 async fn closed(stdin: &mut Option<mpsc::Receiver<()>>) {

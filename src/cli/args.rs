@@ -1,34 +1,19 @@
-//! The command-line arguments. The doc comments in this file are the help text.
+//! The arguments of the commands that every program has. The doc comments of commands and flags are the help text.
 
-use super::credentials::Credentials;
+use super::{Failure, credentials::Credentials};
 use crate::config::Override;
-use clap::{ArgAction, Parser, Subcommand, ValueEnum};
+use clap::{ArgAction, ArgMatches, Subcommand, ValueEnum};
 use std::{path::PathBuf, time::Duration};
 
-#[derive(Debug, Parser)]
-#[command(
-    name = "quorate",
-    version,
-    about = "An actor-based clustered runtime: one binary, no broker, no database to run beside it",
-    after_help = "\
-Try it:
-  quorate demo                     see an order survive the death of its node
-  quorate dev                      a three-node cluster on this machine
-  quorate status                   ask the node at http://127.0.0.1:8080
-  quorate init --help              set up a secure cluster on several machines
-
-Exit codes: 0 done · 1 the operation failed · 2 bad usage or configuration
-            3 the cluster could not be reached or has no quorum"
-)]
-pub(super) struct Args {
-    #[command(subcommand)]
-    pub command: Command,
+/// Commands that an included app adds to the program.
+pub(super) struct AddedCommands {
+    pub augment: fn(clap::Command) -> clap::Command,
+    pub has: fn(&str) -> bool,
+    pub run: fn(&ArgMatches) -> Result<Result<(), Failure>, clap::Error>,
 }
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Start three nodes, kill one while orders are placed, and check that nothing is lost
-    Demo(super::demo::Demo),
     /// Start a whole cluster on this machine
     Dev(Dev),
     /// Write all files of a secure cluster: a folder for each node, for HAProxy and for Prometheus
@@ -58,10 +43,6 @@ pub(super) enum Command {
     /// List the entities' jobs that have not ended (not the tasks of queues)
     #[command(visible_alias = "tasks")]
     Jobs(List),
-    /// List the queues with their tasks and workers, purge one, or retry its failed tasks
-    Queues(Queues),
-    /// List the orders, payments and reservations in progress, and what each waits for
-    Sagas(Sagas),
     /// List, show, retry or discard dead letters: jobs, tasks and messages that were given up
     DeadLetters(DeadLetters),
     /// Stop all writes, timers and jobs of the cluster, or let them go on; reads and backups still work
@@ -70,29 +51,18 @@ pub(super) enum Command {
     Replicas(Operator),
     /// Overwrite one node's replica of a shard with the owner's data, when replicas differ and no majority agrees
     Refill(Refill),
-    /// Import the documents of a file into a collection, or export them
-    Documents(super::documents::Documents),
-    /// Remove a person from orders, payments, documents, tasks, workflows and actors; amounts stay
-    Erase(super::erase::Erase),
     /// Write a consistent backup of the whole cluster to a file
     Backup(Backup),
     /// Restore a backup into a new cluster
     Restore(Restore),
-    /// Compare the payments of a period with Stripe's records, and record what Stripe has done
-    Reconcile(super::reconcile::Reconcile),
     /// Write a backup from the data directory of one stopped node, and say what may be missing
     Salvage(Salvage),
-    /// Keep a copy of orders, payments, stock and documents in PostgreSQL, for queries in SQL
-    #[cfg(feature = "mirror")]
-    Mirror(super::mirror::Mirror),
     /// Check a configuration file, or show the configuration in effect
     Config(Config),
     /// Create a certificate authority, and with it the certificates for the links between nodes and for HTTPS
     Certs(Certs),
     /// Prove from receipts that no acknowledged write was lost
     Verify(Verify),
-    /// Measure running nodes under load
-    Bench(Bench),
     /// Inject faults into a cluster under load, and check that it kept its guarantees
     Chaos(Chaos),
 }
@@ -267,10 +237,9 @@ pub(super) struct Remove {
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-  quorate entity order ord_01hx…   an order, from the shard that owns it
-  quorate entity stock widget      a stock item
-  quorate entity order ord_01hx… --local   this node's replica: may lag, works without a quorum
-  quorate entity order ord_01hx… --stop    it accepts no commands until --resume")]
+  quorate entity TYPE ID           from the owner of its shard
+  quorate entity TYPE ID --local   this node's replica: may lag, works without a quorum
+  quorate entity TYPE ID --stop    it accepts no commands until --resume")]
 pub(super) struct Entity {
     /// Its type, as in `order`
     #[arg(value_name = "TYPE")]
@@ -341,38 +310,10 @@ pub(super) struct List {
 }
 
 #[derive(Debug, clap::Args)]
-pub(super) struct Queues {
-    /// Change the tasks of a queue; without it, the queues are listed
-    #[arg(value_enum, requires = "queue")]
-    pub action: Option<QueueAction>,
-    /// Name of the queue
-    pub queue: Option<String>,
-    #[command(flatten)]
-    pub list: List,
-}
-
-#[derive(Debug, Clone, Copy, clap::ValueEnum)]
-pub(super) enum QueueAction {
-    /// Cancel its scheduled and queued tasks
-    Purge,
-    /// Run its failed tasks again
-    RetryFailed,
-}
-
-#[derive(Debug, clap::Args)]
 pub(super) struct Actors {
     /// List only those that have failed in the last hour
     #[arg(long)]
     pub failed: bool,
-    #[command(flatten)]
-    pub list: List,
-}
-
-#[derive(Debug, clap::Args)]
-pub(super) struct Sagas {
-    /// List only entries with this status, as in `needs_attention`
-    #[arg(long)]
-    pub status: Option<String>,
     #[command(flatten)]
     pub list: List,
 }
@@ -606,98 +547,12 @@ fn days() -> clap::builder::RangedI64ValueParser<u32> {
     clap::value_parser!(u32).range(1..=36_500)
 }
 
-/// The kind of load.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(super) enum Workload {
-    /// Complete orders until they are confirmed: reserve, authorize, commit, capture
-    Checkout,
-    /// Orders until they are accepted: durable on a quorum, but not yet processed
-    Place,
-    /// Checkout of a single SKU, for which all orders compete
-    HotSku,
-    /// Linearizable reads of existing orders
-    Read,
-    /// Checkout of three SKUs, with an e-mail address and a postal address
-    Basket,
-    /// Tasks until they are enqueued. Workers in this process lease and complete them meanwhile
-    Task,
-    /// Writes of new documents to the collection `bench`
-    Document,
-}
-
-impl Workload {
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Checkout => "checkout",
-            Self::Place => "place",
-            Self::HotSku => "hot-sku",
-            Self::Read => "read",
-            Self::Basket => "basket",
-            Self::Task => "task",
-            Self::Document => "document",
-        }
-    }
-}
-
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Each of --concurrency connections sends its next request when the previous one is answered (a closed loop).
-The connections are spread over all nodes. The stock is created first. If the nodes run on this machine, they
-share its cores with the client, so compare only results from the same machine.
-  quorate bench                              complete orders for 10 s
-  quorate bench --workload place --concurrency 256 --duration 30s
-  quorate bench --arrivals 500:5s,5000:20s,500:5s --concurrency 9000    a rush between two calm periods
-  quorate bench --json result.json           save the results and the options")]
-pub(super) struct Bench {
-    #[arg(long, value_enum, default_value = "checkout")]
-    pub workload: Workload,
-    /// Connections, each with one request in flight
-    #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=10_000))]
-    pub concurrency: u32,
-    /// Requests per second over all connections, instead of a closed loop. Latency counts from the time a request is due
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
-    pub rate: Option<u32>,
-    /// An open loop: so many requests per second for so long, step by step. Connections are opened as needed, up to --concurrency
-    #[arg(long, value_name = "RATE:DURATION,…", value_delimiter = ',', value_parser = super::bench::Step::parse)]
-    #[arg(conflicts_with_all = ["rate", "duration", "warmup"])]
-    pub arrivals: Vec<super::bench::Step>,
-    /// How long to measure
-    #[arg(long, default_value = "10s", value_parser = duration)]
-    pub duration: Duration,
-    /// How long to run before measuring
-    #[arg(long, default_value = "2s", value_parser = duration)]
-    pub warmup: Duration,
-    /// Number of SKUs over which the orders are spread
-    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
-    pub skus: u32,
-    /// Number of different SKUs in each order of the workload `basket`
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
-    pub lines: u32,
-    /// How long a checkout waits for its confirmation (`Prefer: wait`)
-    #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=30))]
-    pub wait: u64,
-    /// Write the times and the outcome of each request to this file, separated by tabs
-    #[arg(long, value_name = "FILE")]
-    pub trace: Option<PathBuf>,
-    /// Write the result to this file as JSON (`-`: to stdout, instead of the table)
-    #[arg(long, value_name = "FILE")]
-    pub json: Option<PathBuf>,
-    /// Write the receipt of each acknowledged write to this file, for `quorate verify`
-    #[arg(long, value_name = "FILE")]
-    pub receipts: Option<PathBuf>,
-    /// Nodes, separated by commas or repeated. If there is only one, all nodes that it knows are used
-    #[arg(long = "url", env = "QUORATE_URL", value_delimiter = ',', default_value = "http://127.0.0.1:8080")]
-    pub urls: Vec<String>,
-    #[command(flatten)]
-    pub credentials: Credentials,
-}
-
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Every response to a write has the header `x-receipt`. Save the receipts, one per line: as plain text, as a JSON
 string, or as the field `receipt` of a JSON object. A write is proven if a majority of its shard's replicas has
 it. Receipts older than shard.receipts_kept cannot be checked.
-  quorate bench --receipts r.jsonl && quorate verify r.jsonl
+  quorate verify r.jsonl
   quorate verify r.jsonl --urls http://10.0.0.1:8080,http://10.0.0.2:8080,http://10.0.0.3:8080
 Exit codes: 0 all are proven · 1 some are lost or contradicted · 2 the file is not a list of receipts
             3 not enough replicas answered")]
@@ -791,21 +646,20 @@ pub(super) fn duration(text: &str) -> Result<Duration, String> {
     humantime_serde::deserialize(value).map_err(|_| "write a number with a unit, as in 500ms, 10s or 2m".into())
 }
 
+/// Parses the words after the name of a command.
+#[cfg(test)]
+pub(super) fn parse<A: clap::Args>(words: &[&str]) -> A {
+    let command = A::augment_args(clap::Command::new("test").no_binary_name(true));
+    A::from_arg_matches(&command.try_get_matches_from(words).expect("valid words")).expect("valid arguments")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::CommandFactory;
-
-    #[test]
-    fn the_definition_is_sound() {
-        Args::command().debug_assert();
-    }
 
     #[test]
     fn flags_become_overrides_that_name_them() {
-        let args =
-            Args::try_parse_from(["quorate", "node", "--name", "a", "--set", "cluster.shards=4"]).expect("valid");
-        let Command::Node(node) = args.command else { panic!("not a node") };
+        let node: Node = parse(&["--name", "a", "--set", "cluster.shards=4"]);
         let expected = [Override::new("node.name", "a", "--name"), Override::new("cluster.shards", "4", "--set")];
         assert_eq!(node.settings.overrides(), expected);
     }

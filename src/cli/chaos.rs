@@ -112,7 +112,8 @@ fn scenario(args: &args::Chaos) -> Result<Scenario, Failure> {
 
 /// The command that repeats this schedule.
 fn command(args: &args::Chaos, plan: &Plan, way: &Way) -> String {
-    let mut words = vec!["quorate chaos".to_owned(), format!("--nodes {}", plan.nodes)];
+    let mut words =
+        vec![format!("{} chaos", quorate_telemetry::__private::program::name()), format!("--nodes {}", plan.nodes)];
     words.push(format!("--duration {}ms", plan.duration.as_millis()).replace("000ms", "s"));
     if let Some(file) = &args.plan {
         words.push(format!("--plan {}", file.display()));

@@ -6,7 +6,6 @@ use super::{
     open_files, output,
 };
 use crate::config::{Error, Loaded};
-use quorate_client::outbound::Trust;
 use quorate_net::transport::tls::Tls;
 use std::path::Path;
 
@@ -55,7 +54,8 @@ fn file_problems(config: &crate::Config) -> Vec<String> {
     let results = [
         config.cluster.resolve_secret().map(drop),
         Tls::open(&config.transport.tls, &config.node.name).map(drop),
-        Trust::of(&config.outbound).map(drop),
+        #[cfg(feature = "shop")]
+        quorate_client::outbound::Trust::of(&config.outbound).map(drop),
         quorate_telemetry::__private::check_filter(&config.telemetry).map_err(|error| error.to_string()),
         config.backup.store().map(drop).map_err(|error| format!("`backup.to`: {error}")),
     ];

@@ -58,6 +58,12 @@ impl From<crate::config::Error> for Failure {
     }
 }
 
+impl From<crate::signals::ListenError> for Failure {
+    fn from(error: crate::signals::ListenError) -> Self {
+        Self::operation(error.to_string())
+    }
+}
+
 fn one_line(text: &str) -> String {
     text.split('\n').map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
 }

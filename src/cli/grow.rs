@@ -15,6 +15,7 @@ use bytesize::ByteSize;
 use hyper::Method;
 use members::Members;
 use progress::Progress;
+use quorate_telemetry::__private::program;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -76,7 +77,7 @@ pub(super) async fn run(args: &Grow) -> Result<(), Failure> {
 pub(super) fn render_status(growing_to: &Value) -> String {
     match growing_to.as_u64() {
         None => "none".into(),
-        Some(shards) => format!("to {shards} shards: `quorate grow --shards {shards}` shows its progress"),
+        Some(shards) => format!("to {shards} shards: `{} grow --shards {shards}` shows its progress", program::name()),
     }
 }
 

@@ -7,6 +7,7 @@ use super::{
     output,
 };
 use hyper::Method;
+use quorate_telemetry::__private::program;
 use serde_json::{Value, json};
 
 const HOLD: &str = "/admin/v1/hold";
@@ -40,17 +41,18 @@ fn render(hold: &Value) -> String {
             [&job["id"], &job["handler"], &job["entity"]["entity_type"], &job["entity"]["id"]].map(text);
         lines.push(format!("  {id}  {handler}  {entity_type}/{entity}"));
     }
-    lines.push("end the hold with `quorate hold --off`".into());
+    lines.push(program::named("end the hold with `quorate hold --off`"));
     lines.join("\n")
 }
 
 /// The line of `quorate status`.
 pub(super) fn render_status(hold: &Value) -> String {
+    let program = program::name();
     match (hold["since"].as_str(), hold["complete"] == true) {
         (None, _) => "none".into(),
-        (Some(since), true) => format!("HELD since {since}: no writes until `quorate hold --off`"),
+        (Some(since), true) => format!("HELD since {since}: no writes until `{program} hold --off`"),
         (Some(since), false) => {
-            format!("HELD IN PART since {since}: unless `quorate hold` is running, repeat it, or use --off")
+            format!("HELD IN PART since {since}: unless `{program} hold` is running, repeat it, or use --off")
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Commands for sagas in progress, jobs and dead letters.
+//! Commands for jobs and dead letters.
 
 use super::{
     Failure,
-    args::{DeadLettersCommand, Letters, List, Sagas},
+    args::{DeadLettersCommand, Letters, List},
     operator::{ask, client, get, list, post, text},
     output,
     table::Table,
@@ -15,19 +15,13 @@ const LETTERS: &str = "/admin/v1/dead-letters";
 const ERROR_SHOWN_MAX: usize = 60;
 
 /// `quorate jobs`
-pub(super) async fn jobs(args: &List) -> Result<(), Failure> {
+pub(super) async fn jobs(args: &List, has_queues: bool) -> Result<(), Failure> {
     // Nodes of every release have this path.
     show_page(args, "/admin/v1/tasks", "", render_tasks).await?;
-    if !args.operator.json {
+    if has_queues && !args.operator.json {
         output::note("these are the jobs of entities; `quorate queues` shows the tasks of queues");
     }
     Ok(())
-}
-
-/// `quorate sagas`
-pub(super) async fn sagas(args: &Sagas) -> Result<(), Failure> {
-    let status = args.status.as_ref().map(|status| format!("&status={}", http::segment(status)));
-    show_page(&args.list, "/admin/v1/sagas", &status.unwrap_or_default(), render_sagas).await
 }
 
 /// `quorate dead-letters …`
@@ -98,23 +92,6 @@ fn render_tasks(tasks: &Value) -> String {
     with_more(table, tasks, "id")
 }
 
-fn render_sagas(sagas: &Value) -> String {
-    let mut table = Table::new(&["ID", "TYPE", "STATUS", "WAITS FOR", "SINCE", "ATTEMPTS", "REASON"]);
-    for saga in list(sagas) {
-        let waits_for: Vec<String> = list(&saga["waits_for"]).iter().map(text).collect();
-        table.row(vec![
-            text(&saga["id"]),
-            text(&saga["type"]),
-            text(&saga["status"]),
-            waits_for.join(", "),
-            text(&saga["since"]),
-            text(&saga["attempts"]),
-            shortened(&saga["reason"]),
-        ]);
-    }
-    with_more(table, sagas, "id")
-}
-
 fn render_letters(letters: &Value) -> String {
     let mut table = Table::new(&["ID", "KIND", "OF", "TO", "TAG", "ATTEMPTS", "GIVEN UP", "ERROR"]);
     for letter in list(letters) {
@@ -164,11 +141,8 @@ pub(super) fn shortened(error: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::table::columns;
     use serde_json::json;
-
-    fn columns(shown: &str, line: usize) -> Vec<&str> {
-        shown.lines().nth(line).expect("a line").split("  ").map(str::trim).filter(|cell| !cell.is_empty()).collect()
-    }
 
     #[test]
     fn tasks_and_letters_are_tables() {
@@ -196,32 +170,6 @@ mod tests {
         let shown = render_letters(&json!({"data": [tell], "has_more": true}));
         assert_eq!(columns(&shown, 1)[..4], ["dl_3_17", "tell", "guest/ada", "hall/x"]);
         assert!(shown.ends_with("there are more: --starting-after dl_3_17\n"), "{shown}");
-    }
-
-    #[test]
-    fn sagas_are_a_table() {
-        let order = json!({
-            "id": "ord_a", "type": "order", "status": "compensating", "needs_attention": false,
-            "waits_for": ["stock_return", "reversal"], "since": "2026-11-25T12:00:00.000Z", "attempts": null,
-            "reason": "changed my mind", "version": 7, "created_at": "2026-11-25T11:00:00.000Z",
-        });
-        let payment = json!({
-            "id": "pay_a", "type": "payment", "status": "unknown", "waits_for": ["capture"], "attempts": 3,
-            "since": "2026-11-25T12:00:00.000Z",
-        });
-        let shown = render_sagas(&json!({"data": [order, payment], "has_more": true}));
-        let expected = [
-            "ord_a",
-            "order",
-            "compensating",
-            "stock_return, reversal",
-            "2026-11-25T12:00:00.000Z",
-            "-",
-            "changed my mind",
-        ];
-        assert_eq!(columns(&shown, 1), expected);
-        assert_eq!(columns(&shown, 2)[2..], ["unknown", "capture", "2026-11-25T12:00:00.000Z", "3", "-"]);
-        assert!(shown.ends_with("there are more: --starting-after pay_a\n"), "{shown}");
     }
 
     #[test]

@@ -1,106 +1,115 @@
-//! The command line: one binary that runs a node, a whole cluster on loopback, operator commands, a load generator,
-//! and fault injection.
+//! The command line of a [`Program`]: it runs a node, a whole cluster on loopback, operator commands, and fault injection.
+//! `quorate` is one such program, with further commands in `included`.
 //!
 //! ```text
-//! main ─▶ args (clap) ─┬─ node ──▶ config ─▶ cluster + HTTP interface, until a signal
-//!                      ├─ dev ───▶ N × `quorate node`, watched
-//!                      ├─ demo ──▶ 3 × `quorate node`, with orders and a kill ─▶ verdicts
-//!                      ├─ status, ready, members, leave, remove, hold, erase, shards, entity, jobs, queues, sagas, …
-//!                      │     └─▶ http ─▶ a running node
-//!                      ├─ backup, restore ─▶ a file ◀─▶ http ─▶ a running node
-//!                      ├─ salvage ─▶ a stopped node's directory ─▶ a file
-//!                      ├─ mirror ─▶ the feed of running nodes ─▶ PostgreSQL
-//!                      ├─ init ──▶ a folder for each node, HAProxy and Prometheus
-//!                      ├─ config check | show
-//!                      ├─ certs init | node ─▶ PEM files
-//!                      ├─ verify ─▶ receipts compared with every replica
-//!                      ├─ bench ─▶ closed-loop load on running nodes
-//!                      └─ chaos ─▶ N × `quorate node`, with faults ─▶ verdicts
+//! run ─▶ args (clap) ─┬─ node ──▶ config ─▶ the app's set-up ─▶ cluster + HTTP interface, until a signal
+//!                     ├─ dev ───▶ N × `node`, watched
+//!                     ├─ status, ready, members, leave, remove, hold, shards, entity, jobs, …
+//!                     │     └─▶ http ─▶ a running node
+//!                     ├─ backup, restore ─▶ a file ◀─▶ http ─▶ a running node
+//!                     ├─ salvage ─▶ a stopped node's directory ─▶ a file
+//!                     ├─ init ──▶ a folder for each node, HAProxy and Prometheus
+//!                     ├─ config check | show
+//!                     ├─ certs init | node ─▶ PEM files
+//!                     ├─ verify ─▶ receipts compared with every replica
+//!                     └─ chaos ─▶ N × `node`, with faults ─▶ verdicts
 //! ```
 //!
 //! Invariants:
 //! - The requested output goes to stdout, everything else to stderr.
 //! - An error is one line, `error: …`, that includes the fix.
 //! - The exit code is 0, 1, 2 or 3, as [`Failure`] defines them.
+//! - Texts write commands as `quorate status`. Help, errors and notes get the program's name when they are printed.
+//!   Answers may contain users' data, so each of their hints gets the name by itself.
 
 mod actors;
 mod allocator;
 mod args;
 mod backup;
-mod bench;
 mod certs;
 mod chaos;
 mod config;
 mod credentials;
-mod demo;
 mod dev;
-mod documents;
-mod erase;
 mod failure;
 mod grow;
 mod help;
 mod hold;
+#[cfg(feature = "cli")]
+mod included;
 mod init;
 mod jobs;
 mod leave;
-#[cfg(feature = "mirror")]
-mod mirror;
 mod node;
 mod open_files;
 mod operator;
 #[cfg(feature = "otlp")]
 mod otlp;
 mod output;
-mod queues;
-mod reconcile;
+mod program;
 mod replicas;
-mod serve;
-mod signals;
 mod table;
 mod target;
 mod tokens;
 mod verify;
 
+#[cfg(feature = "cli")]
 #[allow(deprecated)]
 #[doc(hidden)]
 pub use crate::compat::nested::http;
 pub use failure::Failure;
+pub use program::Program;
 
-use args::{Args, Command};
-use clap::{CommandFactory as _, FromArgMatches as _};
+use crate::signals;
+use args::Command;
+use clap::{ArgMatches, FromArgMatches as _};
 use futures::FutureExt as _;
 use std::process::ExitCode;
 
 /// Parses the arguments of this process and runs the command.
+#[cfg(feature = "cli")]
 pub fn main() -> ExitCode {
+    included::program().run()
+}
+
+fn run(program: Program) -> ExitCode {
     output::install_panic_hook();
     let _flush = output::Flush;
-    let matches = help::with_groups(Args::command()).try_get_matches();
-    let args = match matches.and_then(|matches| Args::from_arg_matches(&matches)) {
-        Ok(args) => args,
+    if let Err(failure) = program.check() {
+        return report(&failure);
+    }
+    quorate_telemetry::__private::program::set_name(&program.name);
+    match help::command_line(&program).try_get_matches().and_then(|matches| dispatch(program, &matches)) {
+        Ok(Ok(())) => ExitCode::SUCCESS,
+        Ok(Err(failure)) => report(&failure),
         Err(error) => {
             // Help and version are answers (stdout, 0); everything else is bad usage (stderr, 2). Clap makes this
             // distinction. An error means that the terminal is gone.
             let _ = error.print();
-            return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
-        }
-    };
-    match run(args.command) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            output::note(&format!("error: {failure}"));
-            failure.exit_code()
+            ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2))
         }
     }
 }
 
-fn run(command: Command) -> Result<(), Failure> {
+fn report(failure: &Failure) -> ExitCode {
+    output::note(&format!("error: {failure}"));
+    failure.exit_code()
+}
+
+fn dispatch(program: Program, matches: &ArgMatches) -> Result<Result<(), Failure>, clap::Error> {
+    let name = matches.subcommand_name().unwrap_or_default();
+    match program.commands.iter().find(|added| (added.has)(name)) {
+        Some(added) => (added.run)(matches),
+        None => Ok(run_general(program, Command::from_arg_matches(matches)?)),
+    }
+}
+
+fn run_general(program: Program, command: Command) -> Result<(), Failure> {
     match command {
-        Command::Demo(args) => block_on(&multi_threaded()?, demo::run(args)),
-        Command::Dev(args) => block_on(&multi_threaded()?, dev::run(args)),
-        Command::Init(args) => init::run(&args),
+        Command::Dev(args) => block_on(&multi_threaded()?, dev::run(args, program)),
+        Command::Init(args) => init::run(&args, program.examples),
         Command::Tokens(args) => block_on(&single_threaded()?, tokens::run(&args)),
-        Command::Node(args) => node::run(&args),
+        Command::Node(args) => node::run(&args, program),
         Command::Status(args) => block_on(&single_threaded()?, operator::status(&args)),
         Command::Ready(target) => block_on(&single_threaded()?, target::ready(&target)),
         Command::Members(args) => block_on(&single_threaded()?, operator::members(&args)),
@@ -109,27 +118,21 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Shards(args) => block_on(&single_threaded()?, operator::shards(&args)),
         Command::Entity(args) => block_on(&single_threaded()?, operator::entity(&args)),
         Command::Actors(args) => block_on(&single_threaded()?, actors::run(&args)),
-        Command::Jobs(args) => block_on(&single_threaded()?, jobs::jobs(&args)),
-        Command::Queues(args) => block_on(&single_threaded()?, queues::run(&args)),
-        Command::Sagas(args) => block_on(&single_threaded()?, jobs::sagas(&args)),
+        Command::Jobs(args) => {
+            let has_queues = program.commands.iter().any(|added| (added.has)("queues"));
+            block_on(&single_threaded()?, jobs::jobs(&args, has_queues))
+        }
         Command::DeadLetters(args) => block_on(&single_threaded()?, jobs::dead_letters(&args.command)),
         Command::Replicas(args) => block_on(&single_threaded()?, replicas::show(&args)),
         Command::Refill(args) => block_on(&single_threaded()?, replicas::refill(&args)),
         Command::Grow(args) => block_on(&single_threaded()?, grow::run(&args)),
         Command::Hold(args) => block_on(&single_threaded()?, hold::run(&args)),
-        Command::Documents(args) => block_on(&single_threaded()?, documents::run(&args)),
-        Command::Erase(args) => block_on(&single_threaded()?, erase::run(&args)),
         Command::Backup(args) => block_on(&single_threaded()?, backup::backup(&args)),
         Command::Restore(args) => block_on(&single_threaded()?, backup::restore(&args)),
-        Command::Reconcile(args) => block_on(&single_threaded()?, reconcile::run(&args)),
-        Command::Salvage(args) => backup::salvage(&args),
-        #[cfg(feature = "mirror")]
-        Command::Mirror(args) => block_on(&single_threaded()?, mirror::run(args)),
+        Command::Salvage(args) => backup::salvage(&args, program),
         Command::Config(args) => config::run(&args),
         Command::Certs(args) => certs::run(&args),
         Command::Verify(args) => block_on(&single_threaded()?, verify::run(&args)),
-        // One thread leaves the other cores to the cluster under load.
-        Command::Bench(args) => block_on(&single_threaded()?, bench::run(&args)),
         Command::Chaos(args) => {
             let begun = chaos::begin(&args)?;
             block_on(&multi_threaded()?, chaos::run(args, begun))

@@ -1,9 +1,8 @@
 //! `quorate node`: runs one node from its configuration to its drain.
 //!
 //! ```text
-//! config ─▶ data directory ─▶ ports ─▶ runtime ─▶ HTTP ─▶ … signal ─▶ not ready ─▶ stop accepting ─▶ hand over ─▶
-//! exit 0
-//!                                                          └ fatal error ─▶ exit 1
+//! config ─▶ data directory ─▶ ports ─▶ the app's set-up ─▶ runtime ─▶ HTTP ─┬ signal ─▶ drain ─▶ exit 0
+//!                                                                           └ fatal error ─▶ exit 1
 //! ```
 //!
 //! Ports and directory are checked here first, because an error here can name the configuration key.
@@ -11,10 +10,11 @@
 #[cfg(feature = "otlp")]
 use super::otlp;
 use super::{
-    Failure, args, config, output, serve,
+    Failure, Program, args, config, output,
+    program::Routes,
     signals::{Signals, survive_reload_signals},
 };
-use crate::{Config, cluster, config::Loaded};
+use crate::{Cluster, Config, cluster, config::Loaded};
 use quorate_runtime::{__private::warn_of_loopback, cluster::StartError};
 use quorate_storage as storage;
 use quorate_telemetry as telemetry;
@@ -25,7 +25,7 @@ use std::{
     time::Duration,
 };
 
-pub(super) fn run(args: &args::Node) -> Result<(), Failure> {
+pub(super) fn run(args: &args::Node, program: Program) -> Result<(), Failure> {
     let loaded = config::load(&args.settings)?;
     let Loaded { config, sources } = loaded.clone();
     // A configuration from a pipe cannot be read again.
@@ -43,12 +43,20 @@ pub(super) fn run(args: &args::Node) -> Result<(), Failure> {
     config.http.check_files().map_err(Failure::usage)?;
     let (exporter, spans) = traces(&config)?.unzip();
     telemetry::__private::Stderr::detach().map_err(super::no_runtime)?;
-    // Fails only on a second setup, which cannot happen: this process runs one node.
-    telemetry::init(&config.telemetry, exporter).map_err(|error| Failure::usage(error.to_string()))?;
+    match telemetry::init(&config.telemetry, exporter) {
+        // The app has installed its own subscriber, which gets the log. It would not export the traces.
+        Err(telemetry::Error::AlreadySet) if spans.is_none() => {}
+        Err(telemetry::Error::AlreadySet) => {
+            return Err(Failure::usage(
+                "`telemetry.otlp_endpoint` is set, but the program has its own subscriber; export the traces there",
+            ));
+        }
+        other => other.map_err(|error| Failure::usage(error.to_string()))?,
+    }
     if config.http.tokens.is_empty() && config.node.serves_others() {
         tracing::warn!(
             http = config.node.http,
-            "no `http.tokens`: every client that reaches this address can use the shop; administration is limited to this machine"
+            "no `http.tokens`: every client that reaches this address can use the API; administration is limited to this machine"
         );
     }
     usable_directory(&config.node.data_dir)?;
@@ -58,7 +66,7 @@ pub(super) fn run(args: &args::Node) -> Result<(), Failure> {
     }
     try_cluster_port(&config)?;
     let runtime = super::multi_threaded()?;
-    let result = runtime.block_on(live(loaded, http, args));
+    let result = runtime.block_on(live(loaded, http, args, program));
     // A thread that is still blocked after the drain must not delay the exit.
     runtime.shutdown_timeout(Duration::from_secs(1));
     if let Some(spans) = spans {
@@ -91,15 +99,15 @@ impl NoSpans {
 }
 
 /// Starts the node, serves, and drains after a signal. Ends at once after a fatal error.
-async fn live(loaded: Loaded, http: TcpListener, args: &args::Node) -> Result<(), Failure> {
+async fn live(loaded: Loaded, http: TcpListener, args: &args::Node, program: Program) -> Result<(), Failure> {
     let config = &loaded.config;
     let mut signals = Signals::listen()?;
     survive_reload_signals()?;
     if args.drain_on_stdin_eof {
         signals = signals.and_stdin();
     }
-    let cluster = tokio::select! {
-        started = serve::start(loaded.clone(), args.allow_faults) => started.map_err(refused)?,
+    let (cluster, routes) = tokio::select! {
+        started = start(loaded.clone(), program, args.allow_faults) => started?,
         why = signals.next() => {
             // The node has no shards to hand over yet.
             output::note(&format!("{why}: {} stops during its start", config.node.name));
@@ -108,9 +116,20 @@ async fn live(loaded: Loaded, http: TcpListener, args: &args::Node) -> Result<()
     };
     let http = tokio::net::TcpListener::from_std(http)
         .map_err(|error| Failure::operation(format!("cannot serve HTTP: {error}")))?;
-    let router = cluster.node_router(&config.http);
+    let router = routes.router(&cluster);
     let served = cluster::serve::until_stopped(&cluster, http, router, signals).await;
     served.map_err(|error| Failure::operation(error.to_string()))
+}
+
+async fn start(loaded: Loaded, program: Program, allow_faults: bool) -> Result<(Cluster, Routes), Failure> {
+    let (mut builder, routes) = program.build(loaded.into_builder()).await?;
+    if allow_faults {
+        tracing::warn!(
+            "this node was started with --allow-faults: every client of its HTTP interface can inject faults"
+        );
+        builder = builder.allow_faults();
+    }
+    Ok((builder.start().await.map_err(refused)?, routes))
 }
 
 fn refused(error: StartError) -> Failure {

@@ -59,7 +59,7 @@ pub(super) fn start(endpoint: &str, name: &str) -> Result<(Exporter, Spans), Str
         .map_err(|error| failed(&error))?;
     let mut resource = Resource::builder().with_attribute(KeyValue::new("service.instance.id", name.to_owned()));
     if std::env::var_os("OTEL_SERVICE_NAME").is_none() {
-        resource = resource.with_service_name("quorate");
+        resource = resource.with_service_name(quorate_telemetry::__private::program::name());
     }
     let provider =
         SdkTracerProvider::builder().with_batch_exporter(Named(exporter)).with_resource(resource.build()).build();

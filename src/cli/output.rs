@@ -1,7 +1,7 @@
 //! Output to the terminal. A closed reader (`quorate members | head -1`) is not an error.
 
 use super::Failure;
-use quorate_telemetry::__private::Stderr;
+use quorate_telemetry::__private::{Stderr, program};
 use std::io::{ErrorKind, IsTerminal, Write};
 
 /// Writes an answer to stdout. Adds a missing newline at the end.
@@ -16,9 +16,9 @@ pub(super) fn answer(text: &str) -> Result<(), Failure> {
     }
 }
 
-/// Writes a line about the progress to stderr. A closed stderr is ignored.
+/// Writes a line about the progress to stderr, with the program's name in its commands. A closed stderr is ignored.
 pub(super) fn note(line: &str) {
-    let _ = Stderr.write_all(format!("{line}\n").as_bytes());
+    let _ = Stderr.write_all((program::named(line) + "\n").as_bytes());
 }
 
 /// Waits briefly for the last lines of a node's log when it is dropped, so also after a panic.

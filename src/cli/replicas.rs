@@ -9,6 +9,7 @@ use super::{
 };
 use hyper::Method;
 use quorate_client::node::Client;
+use quorate_telemetry::__private::program;
 use serde_json::{Value, json};
 
 const REPLICAS: &str = "/admin/v1/replicas";
@@ -28,7 +29,11 @@ pub(super) async fn refill(args: &Refill) -> Result<(), Failure> {
     let answer = accept(&client.url(), &path, &response.map_err(|error| failure(&error))?)?;
     output::answer(&match args.operator.json {
         true => answer.to_string(),
-        false => format!("the replica on {} is barred until it is refilled; `quorate replicas` shows that", args.node),
+        false => format!(
+            "the replica on {} is barred until it is refilled; `{} replicas` shows that",
+            args.node,
+            program::name()
+        ),
     })
 }
 

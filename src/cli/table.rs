@@ -29,6 +29,12 @@ impl Table {
     }
 }
 
+/// The cells of a line of a rendered table.
+#[cfg(test)]
+pub(super) fn columns(shown: &str, line: usize) -> Vec<&str> {
+    shown.lines().nth(line).expect("a line").split("  ").map(str::trim).filter(|cell| !cell.is_empty()).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -241,7 +241,7 @@ impl Builder {
         if parts.is_whole {
             parts.config.validate().map_err(|error| StartError::Config(error.to_string()))?;
         }
-        #[cfg(feature = "cli")]
+        #[cfg(feature = "program")]
         {
             runtime = with_scheduled_backups(runtime, &parts.config.backup)?;
         }
@@ -274,7 +274,7 @@ impl From<AppBuilder> for Builder {
 }
 
 /// Makes each node follow the section `[backup]` from its start until it stops.
-#[cfg(feature = "cli")]
+#[cfg(feature = "program")]
 fn with_scheduled_backups(runtime: AppBuilder, options: &quorate_backup::Options) -> Result<AppBuilder, StartError> {
     let store = options.store().map_err(|error| StartError::Config(format!("`backup.to`: {error}")))?;
     let options = options.clone();

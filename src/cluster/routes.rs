@@ -84,8 +84,19 @@ impl Cluster {
         router
     }
 
+    /// [`Cluster::node_router`] with the node's own options.
+    #[cfg(feature = "program")]
+    pub(crate) fn whole_router(&self) -> Router {
+        self.node_router(&self.mounted().config.http)
+    }
+
+    #[cfg(all(feature = "program", feature = "work"))]
+    pub(crate) fn has_work_app(&self) -> bool {
+        self.mounted().has_work
+    }
+
     /// The program's own routes first, then those of the node, then the program's fallback.
-    pub(super) fn router_around(&self, own: Router) -> Router {
+    pub(crate) fn router_around(&self, own: Router) -> Router {
         let interface = self.interface(&self.mounted().config.http);
         #[cfg(feature = "grpc")]
         let limits = interface.body_limits();

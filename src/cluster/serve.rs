@@ -6,7 +6,7 @@
 //! ```
 
 use super::{Cluster, Phase};
-use crate::signals::{Signals, StopReason};
+use crate::signals::{Signals, StopReason, survive_reload_signals};
 use axum::Router;
 use std::{io, time::Duration};
 use tokio::{net::TcpListener, sync::oneshot, task::JoinError};
@@ -46,7 +46,8 @@ impl Cluster {
     /// Yours come first, and `http.tokens` do not protect them.
     ///
     /// It drains and stops the node after SIGTERM or SIGINT, when the node has left its cluster, or when
-    /// [`Cluster::shutdown`] is called. From this call on, these signals no longer end the process.
+    /// [`Cluster::shutdown`] is called. From this call on, these signals no longer end the process. SIGHUP,
+    /// SIGUSR1 and SIGUSR2 only cause a line in the log.
     ///
     /// # Errors
     /// [`ServeError`]. End the process then. The node is stopped, unless its drain was cut short.
@@ -66,7 +67,7 @@ impl Cluster {
     /// # Errors
     /// As [`Cluster::serve`].
     pub async fn serve_on(&self, listener: TcpListener, routes: Router) -> Result<(), ServeError> {
-        let served = match Signals::listen() {
+        let served = match survive_reload_signals().and_then(|()| Signals::listen()) {
             Ok(signals) => until_stopped(self, listener, self.router_around(routes), signals).await,
             Err(error) => Err(io::Error::other(error).into()),
         };

@@ -74,7 +74,7 @@ impl Loaded {
 }
 
 /// The values that a file and flags set, by their keys. Each is checked alone, and no secret is redacted.
-#[cfg(feature = "cli")]
+#[cfg(feature = "program")]
 pub(crate) fn given_values(file: Option<&Path>, overrides: Vec<Override>) -> Result<BTreeMap<String, Value>, Error> {
     let mut reader = Reader::new();
     if let Some(path) = file {

@@ -37,7 +37,7 @@ mod tests {
         config.validate().expect("the largest body fits");
     }
 
-    #[cfg(feature = "cli")]
+    #[cfg(feature = "program")]
     #[test]
     fn connections_fit_both_the_memory_and_the_open_files() {
         let connections = |files| loaded(&[]).fit_open_files(files).unwrap().config.http.connections_max;

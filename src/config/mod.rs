@@ -18,7 +18,7 @@ pub(crate) mod error;
 mod load;
 #[cfg(feature = "http")]
 mod memory;
-#[cfg(feature = "cli")]
+#[cfg(feature = "program")]
 mod open_files;
 pub(crate) mod schema;
 mod secret;
@@ -30,7 +30,7 @@ mod validate;
 mod tests;
 
 pub use error::{Error, Problem};
-#[cfg(feature = "cli")]
+#[cfg(feature = "program")]
 pub(crate) use load::{CONFIG_DIR, default_shards, given_values};
 pub use load::{Loaded, Override};
 pub use quorate_runtime::config::{Cluster, Invalid, Node, Secret};
@@ -78,10 +78,10 @@ pub struct Config {
     #[cfg(feature = "shop")]
     pub outbound: quorate_client::outbound::Options,
     /// The backups that the nodes take on a schedule.
-    #[cfg(feature = "cli")]
+    #[cfg(feature = "program")]
     pub backup: quorate_backup::Options,
     /// The log and the traces of this node.
-    #[cfg(feature = "cli")]
+    #[cfg(feature = "program")]
     pub telemetry: quorate_telemetry::Options,
 }
 

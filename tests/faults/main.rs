@@ -22,6 +22,7 @@ mod hold;
 mod kills;
 mod members;
 mod mirror;
+mod planted_retry;
 mod purges;
 mod replace;
 mod restart;

@@ -174,3 +174,22 @@ fn missing_configuration_file_is_named() {
     let error = Config::from_file_and_env("absent.toml").expect_err("no such file");
     assert!(error.to_string().contains("absent.toml"), "{error}");
 }
+
+/// The signals go to this whole process, which would end.
+#[tokio::test]
+async fn serving_program_survives_the_signals_for_a_reload() {
+    use rustix::process::{Signal, getpid, kill_process};
+    let cluster = Cluster::in_memory(1).start().await.unwrap();
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let client = quorate_client::node::Client::new(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
+    let node = cluster.clone();
+    let server = tokio::spawn(async move { node.serve_on(listener, axum::Router::new()).await });
+    assert_eq!(client.get("/readyz").await.unwrap().status, 200);
+    for signal in [Signal::HUP, Signal::USR1, Signal::USR2] {
+        kill_process(getpid(), signal).unwrap();
+        assert_eq!(client.get("/readyz").await.unwrap().status, 200);
+    }
+    drop(client);
+    cluster.shutdown().await;
+    timeout(PATIENCE, server).await.unwrap().unwrap().unwrap();
+}

@@ -5,12 +5,12 @@ use crate::{
     harness::{PATIENCE, free_ports, run, wait_until},
     support::examples::example,
 };
-use quorate_client::node::Client;
+use quorate_chaos::local::Node;
 use serde_json::json;
+use std::process::Command;
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
     net::{TcpListener, TcpStream},
-    process::Command,
     sync::watch,
 };
 
@@ -37,25 +37,24 @@ async fn page_shows_every_bid_once_through_a_kill() {
     let dir = tempfile::tempdir().unwrap();
     let addresses: Vec<_> = free_ports(7).iter().map(|port| format!("127.0.0.1:{port}")).collect();
     let feed = &addresses[6];
-    let mut nodes = [0, 1, 2].map(|node: usize| {
+    let nodes = [0, 1, 2].map(|number: usize| {
+        let name = format!("n{number}");
+        let mut node = Node::new(&name, dir.path().join(&name), &addresses[number + 3], &addresses[number]);
+        node.options = vec!["--seeds".into(), addresses[3..6].join(",")];
+        std::fs::create_dir(&node.dir).unwrap();
         let mut command = Command::new(&binary);
-        command.env("FEED", feed).env("QUORATE__NODE__SEEDS", addresses[3..6].join(","));
-        command
-            .env("QUORATE__NODE__NAME", format!("n{node}"))
-            .env("QUORATE__NODE__DATA_DIR", dir.path().join(node.to_string()));
-        command.env("QUORATE__NODE__HTTP", &addresses[node]).env("QUORATE__NODE__LISTEN", &addresses[node + 3]);
-        command.kill_on_drop(true).spawn().unwrap()
+        command.env("FEED", feed);
+        node.start(command, &[]).unwrap();
+        node
     });
-    let urls = [0, 1, 2].map(|node| format!("http://{}", addresses[node]));
-    let clients = urls.each_ref().map(|url| Client::new(url).unwrap());
-    for client in &clients {
-        let is_ready = || async { client.get("/readyz").await.is_ok_and(|response| response.status == 200) };
-        wait_until("the node is ready", PATIENCE, is_ready).await;
+    let urls = nodes.each_ref().map(|node| &node.url);
+    for node in &nodes {
+        node.ready_within(PATIENCE).await.unwrap();
     }
 
     // The feed is not there yet.
     wait_until("the command shows the error", PATIENCE, || async {
-        let output = run(&["actors", "--failed", "--url", &urls[0]]).await;
+        let output = run(&["actors", "--failed", "--url", urls[0]]).await;
         String::from_utf8_lossy(&output.stdout).contains("it cannot start: Connection refused")
     })
     .await;
@@ -69,8 +68,8 @@ async fn page_shows_every_bid_once_through_a_kill() {
     browser.read("Running").await;
     assert_eq!(browser.errors, [""; 0]);
     browser.close().await;
-    let holder: usize = clients[0].get("/floor").await.unwrap().text()[1..].parse().unwrap();
-    let mut browser = Browser::open(&urls[holder]).await;
+    let holder: usize = nodes[0].get("/floor").await.unwrap().text()[1..].parse().unwrap();
+    let mut browser = Browser::open(urls[holder]).await;
     browser.read("20 by room").await;
     browser.fill("Name", "<b>Ada</b>").await;
     browser.fill("Amount", "25").await;
@@ -78,7 +77,7 @@ async fn page_shows_every_bid_once_through_a_kill() {
     browser.read("25 by").await;
 
     count.send_replace(4);
-    nodes[holder].kill().await.unwrap();
+    nodes[holder].kill9();
     count.send_replace(5);
     browser.read("50 by room").await;
     let bids = "50 by room 40 by room 30 by room 25 by <b>Ada</b> 20 by room 10 by room";

@@ -75,7 +75,8 @@ pub enum Error {
     /// The store belongs to an unrelated cluster. Nothing was written.
     #[error(
         "{store} has the backups of cluster {owner}, and cluster {cluster} was not restored from them; nothing was \
-         added or deleted: restore one with `quorate restore {store}`, or give this cluster another directory or prefix"
+         added or deleted: restore one with `{program} restore {store}`, or give this cluster another directory or prefix",
+        program = quorate_telemetry::__private::program::name()
     )]
     OtherCluster {
         /// The directory or S3 URL of the store.

@@ -23,6 +23,7 @@ pub mod names;
 mod otlp;
 #[cfg(feature = "prometheus")]
 mod process;
+mod program;
 pub mod trace;
 
 #[cfg(feature = "prometheus")]
@@ -38,6 +39,11 @@ pub mod __private {
     #[cfg(feature = "log")]
     pub use crate::log::{check_filter, queue::Stderr};
     pub use metrics;
+
+    /// The name of the running program.
+    pub mod program {
+        pub use crate::program::{name, named, set_name};
+    }
 }
 
 /// The message of a caught panic, for a log line or an error.

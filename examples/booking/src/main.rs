@@ -1,12 +1,10 @@
-//! Runs one node of the booking app: `booking node.toml`.
+//! The program of the booking app: see `booking --help`.
 
 use quorate::prelude::*;
 
-#[tokio::main]
-async fn main() -> anyhow::Result<()> {
-    tracing_subscriber::fmt().init();
-    let file = std::env::args().nth(1).unwrap_or_else(|| "node.toml".into());
-    let cluster = Cluster::builder(Config::from_file_and_env(file)?).app(booking::app()).start().await?;
-    cluster.serve(booking::routes(cluster.clone())).await?;
-    Ok(())
+fn main() -> std::process::ExitCode {
+    Program::new("booking", env!("CARGO_PKG_VERSION"))
+        .node(|builder| builder.app(booking::app()))
+        .routes(booking::routes)
+        .run()
 }

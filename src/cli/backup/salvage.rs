@@ -1,19 +1,24 @@
 //! `quorate salvage`: writes a backup from the data directory of one stopped node, and says what may be missing.
 
 use super::{Failure, Progress, Summary, args, output, part::Part};
-use crate::{Cluster, shop, work};
+use crate::{
+    Cluster,
+    cli::{Program, multi_threaded},
+};
 use quorate_backup::{Check, Contents};
 use quorate_http::time::rfc3339;
 use quorate_runtime::cluster::backup::{Coverage, DamagedBackup, Salvage, SalvageError, SalvagedShard};
 use quorate_storage as storage;
+use quorate_telemetry::__private::program;
 use serde_json::{Value, json};
 use std::path::Path;
 
-pub(in crate::cli) fn salvage(args: &args::Salvage) -> Result<(), Failure> {
+pub(in crate::cli) fn salvage(args: &args::Salvage, program: Program) -> Result<(), Failure> {
     let (dir, scratch) = (&args.data_dir, Part::directory(&args.file));
     refuse_inside(dir, scratch)?;
+    let runtime = multi_threaded()?;
+    let (apps, _) = runtime.block_on(program.build(Cluster::single_node(dir)))?;
     let mut part = Part::create(&args.file)?;
-    let apps = work::register(shop::register(Cluster::single_node(dir)));
     let salvage = apps.salvage(dir, scratch).map_err(|error| failure(dir, &error))?;
     let contents = write(&salvage, &mut part).map_err(|error| match error {
         Unwritten::Source(error) => failure(dir, &error),
@@ -127,7 +132,8 @@ fn warnings(salvage: &Salvage) -> Vec<String> {
             shards(salvage, |shard| shard.unconfirmed_tells > 0),
             format!(
                 "sent {tells} tells that their receivers have rejected or lost; after the restore, retry or discard them \
-                 (`quorate dead-letters list`)"
+                 (`{} dead-letters list`)",
+                program::name()
             ),
         ),
     ];

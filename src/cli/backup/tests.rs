@@ -1,14 +1,14 @@
 //! Both commands against a simulated node, which serves given bytes and records what it receives.
 
 use super::*;
-use crate::cli::args::{Args, Command};
+use crate::cli::args::Command;
 use axum::{
     Json, Router, body,
     http::{HeaderMap, StatusCode, header::CONTENT_TYPE},
     response::{IntoResponse, Response},
     routing,
 };
-use clap::Parser;
+use clap::{FromArgMatches as _, Subcommand as _};
 use futures::StreamExt;
 use http_body_util::StreamBody;
 use hyper::body::Frame;
@@ -89,7 +89,8 @@ async fn node(answer: impl Fn() -> Response + Clone + Send + Sync + 'static) -> 
 }
 
 fn parse(words: &[&str]) -> Command {
-    Args::try_parse_from(std::iter::once(&"quorate").chain(words)).expect("valid").command
+    let root = Command::augment_subcommands(clap::Command::new("quorate").no_binary_name(true));
+    Command::from_arg_matches(&root.try_get_matches_from(words).expect("valid")).expect("valid")
 }
 
 /// Runs `quorate backup FILE`. Also returns the names in FILE's directory afterwards.

@@ -11,7 +11,7 @@
 mod plan;
 mod test_node;
 
-use super::{Failure, args, output, signals::Signals};
+use super::{Failure, Program, args, output, signals::Signals};
 use futures::future::{join_all, try_join_all};
 pub(super) use plan::Plan;
 use quorate_chaos::local::{self, Node};
@@ -24,9 +24,9 @@ const DRAIN_MAX: Duration = Duration::from_secs(75);
 /// Interval at which the processes are checked.
 const WATCH_EVERY: Duration = Duration::from_millis(100);
 
-pub(super) async fn run(args: args::Dev) -> Result<(), Failure> {
+pub(super) async fn run(args: args::Dev, program: Program) -> Result<(), Failure> {
     if args.test {
-        return test_node::run(&args).await;
+        return test_node::run(&args, program).await;
     }
     let mut signals = Signals::listen()?;
     let started = Instant::now();
@@ -45,7 +45,7 @@ pub(super) async fn run(args: args::Dev) -> Result<(), Failure> {
         let _ = drain(&plan, &mut signals).await;
         return Err(Failure::operation(format!("{why} (the logs are in {}/*/log)", plan.dir.display())));
     }
-    output::answer(&plan.welcome(started.elapsed()))?;
+    output::answer(&plan.welcome(started.elapsed(), program.examples))?;
     watch(&plan, &mut signals).await;
     drain(&plan, &mut signals).await
 }

@@ -1,14 +1,15 @@
 //! The addresses and directories of the nodes.
 
 use crate::{
-    cli::{Failure, args},
+    cli::{Failure, args, program::Examples},
     config::default_shards,
 };
 use quorate_chaos::local::{self, Node};
 use quorate_storage as storage;
+use quorate_telemetry::__private::program;
 use std::{
     fs, io,
-    net::{Ipv4Addr, TcpListener, UdpSocket},
+    net::{TcpListener, UdpSocket},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -39,8 +40,9 @@ impl Plan {
         Ok(Self::with_seeds(nodes, &args.data_dir))
     }
 
+    #[cfg(feature = "cli")]
     pub fn on_free_ports(count: usize, dir: &Path) -> io::Result<Self> {
-        let address = || local::free_port(&[Ipv4Addr::LOCALHOST]).map(|port| format!("127.0.0.1:{port}"));
+        let address = || local::free_port(&[std::net::Ipv4Addr::LOCALHOST]).map(|port| format!("127.0.0.1:{port}"));
         let mut nodes = Vec::new();
         for number in 1..=count {
             let name = format!("n{number}");
@@ -95,7 +97,7 @@ impl Plan {
     }
 
     /// The message that is printed when the cluster is ready.
-    pub fn welcome(&self, took: Duration) -> String {
+    pub fn welcome(&self, took: Duration, examples: Examples) -> String {
         let mut text = format!("\n{} ready in {:.1} s:\n\n", count(self.nodes.len()), took.as_secs_f64());
         for node in &self.nodes {
             text.push_str(&format!(
@@ -108,18 +110,14 @@ impl Plan {
         }
         let first = self.nodes[0].http();
         let last = self.nodes[self.nodes.len() - 1].http();
+        text.push_str(&(examples.requests)(first, last));
         text.push_str(&format!(
-            r#"
-Try it: put something in stock, order it and wait for the outcome, read it from another node.
-
-  curl -sX PUT http://{first}/v1/inventory/widget -H 'content-type: application/json' -d '{{"on_hand":100}}'
-  curl -sX POST http://{first}/v1/orders -H 'content-type: application/json' -H 'idempotency-key: try-1' -H 'prefer: wait=5' \
-    -d '{{"customer_id":"alice","currency":"USD","payment_method":"pm_card_ok","items":[{{"sku":"widget","quantity":2,"unit_price":1999}}]}}'
-  curl -s http://{last}/v1/inventory/widget
-
-API: http://{first}/docs   Shards: quorate shards --url http://{first}   Kill a node: kill -9 PID
+            "
+Console: http://{first}/console   API: http://{first}/docs
+Shards: {} shards --url http://{first}   Kill a node: kill -9 PID
 Ctrl-C drains and stops the cluster; its data stays in {}.
-"#,
+",
+            program::name(),
             self.dir.display()
         ));
         text
@@ -142,7 +140,7 @@ fn nth_port(base: u16, i: u16, flag: &str) -> Result<u16, Failure> {
 
 /// The command that starts this node by hand.
 pub(super) fn command_line(node: &Node) -> String {
-    let program = std::env::current_exe().map_or_else(|_| "quorate".into(), |path| path.display().to_string());
+    let program = std::env::current_exe().map_or_else(|_| program::name().into(), |path| path.display().to_string());
     let words = std::iter::once(program).chain(node.arguments());
     words.map(|word| quoted(&word)).collect::<Vec<_>>().join(" ")
 }

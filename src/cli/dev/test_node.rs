@@ -6,15 +6,14 @@
 mod clock;
 
 use crate::{
-    Cluster, Config,
-    cli::{Failure, args, config::variables, output, signals::Signals},
+    Cluster,
+    cli::{Failure, Program, args, output, signals::Signals},
     cluster::Clock,
-    shop, work,
 };
 use tokio::net::{TcpListener, lookup_host};
 
 /// Serves until a signal. The node has nothing to save, so it then ends at once.
-pub(super) async fn run(args: &args::Dev) -> Result<(), Failure> {
+pub(super) async fn run(args: &args::Dev, program: Program) -> Result<(), Failure> {
     let mut signals = Signals::listen()?;
     if args.stop_on_stdin_eof {
         signals = signals.and_stdin();
@@ -22,14 +21,13 @@ pub(super) async fn run(args: &args::Dev) -> Result<(), Failure> {
     let listener = listen(&args.http).await?;
     let address = listener.local_addr().map_err(|error| Failure::operation(format!("--http: {error}")))?;
     let (clock, hand) = Clock::movable();
-    let builder = work::register(shop::register(Cluster::in_memory(1))).clock(clock);
-    // Other variables may name a real gateway or a real store of backups.
-    let of_shop = variables().filter(|(name, _)| name.starts_with("QUORATE__SHOP__"));
-    let options = Config::load(None, of_shop, [])?.shop;
-    let builder = builder.configure(move |config| config.shop.clone_from(&options));
+    let builder = Cluster::in_memory(1).clock(clock);
+    #[cfg(feature = "shop")]
+    let builder = with_shop_settings(builder)?;
+    let (builder, routes) = program.build(builder).await?;
     let cluster = builder.start().await.map_err(|error| Failure::operation(error.to_string()))?;
     let options = quorate_http::Options::default();
-    let router = clock::route(cluster.clone().into(), hand).fallback_service(cluster.node_router(&options));
+    let router = clock::route(cluster.clone(), hand).fallback_service(routes.router(&cluster));
     output::answer(&format!("1 node ready in memory, for tests: http://{address}\n"))?;
     tokio::select! {
         _ = signals.next() => Ok(()),
@@ -37,6 +35,14 @@ pub(super) async fn run(args: &args::Dev) -> Result<(), Failure> {
             served.map_err(|error| Failure::operation(format!("serving HTTP failed: {error}")))
         }
     }
+}
+
+/// Takes only the variables of `[shop]`. Others may name a real gateway or a real store of backups.
+#[cfg(feature = "shop")]
+fn with_shop_settings(builder: crate::Builder) -> Result<crate::Builder, Failure> {
+    let of_shop = crate::cli::config::variables().filter(|(name, _)| name.starts_with("QUORATE__SHOP__"));
+    let options = crate::Config::load(None, of_shop, [])?.shop;
+    Ok(builder.configure(move |config| config.shop.clone_from(&options)))
 }
 
 async fn listen(http: &str) -> Result<TcpListener, Failure> {

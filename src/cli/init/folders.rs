@@ -15,6 +15,7 @@ use quorate_net::{
     files::text,
     transport::tls::{Authority, Issued},
 };
+use quorate_telemetry::__private::program;
 use std::{collections::BTreeMap, fs::DirBuilder, os::unix::fs::DirBuilderExt, path::Path, time::Duration};
 
 const AUTHORITY_LIFETIME: Duration = DAY.saturating_mul(3650);
@@ -45,7 +46,7 @@ pub fn write(dir: &Path, before: &Plan, plan: &mut Plan) -> Result<Vec<String>, 
         ));
     }
     let stored = toml::to_string(&*plan).map_err(|error| Failure::operation(error.to_string()))?;
-    folders.replace(plan::FILE, &format!("{PLAN_COMMENT}\n\n{stored}"), SECRET)?;
+    folders.replace(plan::FILE, &format!("{}\n\n{stored}", program::named(PLAN_COMMENT)), SECRET)?;
 
     for node in &plan.nodes {
         let file = |name: &str| format!("{}/{name}", node.name);
@@ -53,7 +54,7 @@ pub fn write(dir: &Path, before: &Plan, plan: &mut Plan) -> Result<Vec<String>, 
         folders.add(&file("ca.crt"), &root, PUBLIC)?;
         folders.add_pair(&file("node"), || authority.issue(&node.name, LIFETIME))?;
         folders.add_pair(&file("https"), || authority.issue_https(&with_loopback([&node.host]), LIFETIME))?;
-        folders.add(&file("quorate.service"), templates::SERVICE, PUBLIC)?;
+        folders.add(&file(&format!("{}.service", program::name())), &templates::service(), PUBLIC)?;
         // It may have the key of a card gateway.
         folders.add(&file("node.toml"), &templates::node(plan, node), SECRET)?;
     }
@@ -65,7 +66,7 @@ pub fn write(dir: &Path, before: &Plan, plan: &mut Plan) -> Result<Vec<String>, 
     folders.add(BALANCER_CERTIFICATE, &(issued.certificate + &issued.key), SECRET)?;
     folders.update("haproxy/haproxy.cfg", &templates::haproxy(before), &templates::haproxy(plan))?;
     folders.update("prometheus/prometheus.yml", &templates::prometheus(before), &templates::prometheus(plan))?;
-    folders.add("prometheus/alerts.yml", templates::ALERTS, PUBLIC)?;
+    folders.add("prometheus/alerts.yml", &program::named(templates::ALERTS), PUBLIC)?;
     let admin = std::path::absolute(dir.join("admin")).map_err(|error| Failure::operation(error.to_string()))?;
     folders.replace("admin/env", &templates::variables(plan, &admin), PUBLIC)?;
     Ok(folders.written)

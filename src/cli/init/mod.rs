@@ -13,9 +13,10 @@ mod folders;
 mod plan;
 mod templates;
 
-use super::{Failure, args::key_value, output};
+use super::{Failure, args::key_value, output, program::Examples};
 use crate::config::{Override, given_values};
 use plan::{Host, Plan};
+use quorate_telemetry::__private::program;
 use std::path::PathBuf;
 use templates::{BALANCER_PORT, quoted};
 
@@ -50,7 +51,7 @@ pub(super) struct Init {
     json: bool,
 }
 
-pub(super) fn run(args: &Init) -> Result<(), Failure> {
+pub(super) fn run(args: &Init, examples: Examples) -> Result<(), Failure> {
     let overrides = args.set.iter().map(|(key, value)| Override::new(key, value, "--set")).collect();
     let settings = given_values(args.config.as_deref(), overrides)?;
     let before = Plan::read(&args.dir)?;
@@ -62,10 +63,17 @@ pub(super) fn run(args: &Init) -> Result<(), Failure> {
         let nodes: Vec<_> = plan.nodes.iter().map(node).collect();
         return output::answer(&serde_json::json!({"nodes": nodes, "written": written}).to_string());
     }
-    output::answer(&next_steps(&quoted(&args.dir.components().collect::<PathBuf>()), &before, &plan, &written))
+    output::answer(&next_steps(
+        &quoted(&args.dir.components().collect::<PathBuf>()),
+        &before,
+        &plan,
+        &written,
+        examples,
+    ))
 }
 
-fn next_steps(dir: &str, before: &Plan, plan: &Plan, written: &[String]) -> String {
+fn next_steps(dir: &str, before: &Plan, plan: &Plan, written: &[String], examples: Examples) -> String {
+    let program = program::name();
     let added = &plan.nodes[before.nodes.len()..];
     if written.is_empty() {
         return format!("{dir} is complete, and nothing was written.");
@@ -78,20 +86,21 @@ fn next_steps(dir: &str, before: &Plan, plan: &Plan, written: &[String]) -> Stri
     let mut text = format!(
         "{dir} {done} {names}. Keep this directory, and keep it secret: you need it to add nodes.\n\n\
          1. Copy each node's folder to its machine, and start the node there. Open port 7101 (TCP and UDP) to the other\n   \
-         nodes, and port 8080 to clients. For systemd, see quorate.service in the folder.\n"
+         nodes, and port 8080 to clients. For systemd, see {program}.service in the folder.\n"
     );
     for plan::Node { name, host, .. } in added {
-        text += &format!("     on {host}:  quorate node --config {name}/node.toml --data-dir {name}-data\n");
+        text += &format!("     on {host}:  {program} node --config {name}/node.toml --data-dir {name}-data\n");
     }
-    text += &format!("2. Check the cluster from here:\n     source {dir}/admin/env\n     quorate status\n");
+    text += &format!("2. Check the cluster from here:\n     source {dir}/admin/env\n     {program} status\n");
     if !before.nodes.is_empty() {
         return text + "3. Give HAProxy and Prometheus their new files, and reload them.";
     }
     text + &format!(
         "3. Give each program a token with the least rights:\n     \
-         quorate tokens create mailer --role write --only queues:mail\n\
+         {program} tokens create {}\n\
          4. If you want a load balancer (HTTPS and gRPC on port {BALANCER_PORT}) and monitoring:\n     \
          haproxy -f {dir}/haproxy/haproxy.cfg\n     \
-         prometheus --config.file {dir}/prometheus/prometheus.yml"
+         prometheus --config.file {dir}/prometheus/prometheus.yml",
+        examples.token
     )
 }

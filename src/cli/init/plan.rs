@@ -5,6 +5,7 @@ use crate::{
     config::{CONFIG_DIR, Loaded, Override},
 };
 use quorate_runtime::config::{NODE_NAME_FIX, is_loopback, is_node_name};
+use quorate_telemetry::__private::program;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, io, net::IpAddr, path::Path, str::FromStr};
 use toml::Value;
@@ -116,7 +117,7 @@ impl Plan {
             ("node.listen", bound.with_port(CLUSTER_PORT)),
             ("node.advertise", node.host.with_port(CLUSTER_PORT)),
             ("node.http", bound.with_port(HTTPS_PORT)),
-            ("node.data_dir", "/var/lib/quorate".into()),
+            ("node.data_dir", format!("/var/lib/{}", program::name())),
         ];
         let files = FILE_KEYS.map(|(key, file)| (key, format!("{CONFIG_DIR}{file}")));
         let mut all: Settings = own.into_iter().chain(files).map(|(key, value)| (key.into(), value.into())).collect();
@@ -175,7 +176,8 @@ impl Plan {
             )
         };
         // The nodes may get this key from their environment. It is then in no file.
-        let gateway_key = crate::cli::config::variables().filter(|(name, _)| name == "QUORATE__GATEWAY__API_KEY");
+        let gateway_key = crate::cli::config::variables()
+            .filter(|(name, _)| cfg!(feature = "shop") && name == "QUORATE__GATEWAY__API_KEY");
         let own = Loaded::load(None, gateway_key, self.settings_of(node).into_iter().map(flag))?.config.node;
         for (key, address, port) in [("node.listen", own.listen, CLUSTER_PORT), ("node.http", own.http, HTTPS_PORT)] {
             if !address.ends_with(&format!(":{port}")) {

@@ -1,14 +1,20 @@
 //! The texts that `quorate init` writes. Those for other programs are the files of `cluster-config`, with the plan's nodes.
 
 use super::plan::{Node, Plan};
+use quorate_telemetry::__private::program;
 use std::{collections::BTreeMap, path::Path};
 
-pub const SERVICE: &str = include_str!("../../../cluster-config/quorate.service");
+const SERVICE: &str = include_str!("../../../cluster-config/quorate.service");
 pub const ALERTS: &str = include_str!("../../../cluster-config/alerts.yml");
 const HAPROXY: &str = include_str!("../../../cluster-config/haproxy.cfg");
 const PROMETHEUS: &str = include_str!("../../../cluster-config/docker/prometheus.secure.yml");
 
 pub const BALANCER_PORT: u16 = 8443;
+
+/// The executable, the user and the folders have the program's name.
+pub fn service() -> String {
+    SERVICE.replace("quorate", program::name())
+}
 
 pub fn node(plan: &Plan, node: &Node) -> String {
     let mut sections = BTreeMap::<String, String>::new();
@@ -20,9 +26,10 @@ pub fn node(plan: &Plan, node: &Node) -> String {
         };
         *sections.entry(section.to_owned()).or_default() += &format!("{leaf} = {value}\n");
     }
+    let program = program::name();
     let mut text = format!(
-        "# The node {}. Start it with `quorate node --config FOLDER/node.toml --data-dir DATA`.\n\
-         # {{config_dir}} is the folder of this file. `quorate config show` lists all other keys.\n",
+        "# The node {}. Start it with `{program} node --config FOLDER/node.toml --data-dir DATA`.\n\
+         # {{config_dir}} is the folder of this file. `{program} config show` lists all other keys.\n",
         node.name
     );
     for (section, lines) in sections.remove_entry("node").into_iter().chain(sections) {
@@ -74,8 +81,9 @@ pub fn prometheus(plan: &Plan) -> String {
 pub fn variables(plan: &Plan, admin: &Path) -> String {
     let urls: Vec<String> = plan.nodes.iter().map(Node::url).collect();
     let admin = quoted(admin);
+    let program = program::name();
     format!(
-        "# `source` this file. `quorate init` replaces it at each run.\n\
+        "# `source` this file. `{program} init` replaces it at each run.\n\
          export QUORATE_URL='{}'\n\
          export QUORATE_CA_FILE={admin}/ca.crt\n\
          export QUORATE_TOKEN=\"$(cat {admin}/token)\"\n",

@@ -24,6 +24,7 @@ use quorate_runtime::{
     Cluster,
     cluster::{CutLink, EntityStatus, MemberStatus, NodeStatus, RemoveError, ShardStatus},
 };
+use quorate_telemetry::__private::program;
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -129,7 +130,9 @@ fn too_many_nodes(nodes: usize, shards: &[ShardStatus]) -> Option<String> {
     (nodes > shards.len().max(replicas)).then(|| {
         let warning = format!("the cluster has {nodes} nodes, but its shards can have only {} owners", shards.len());
         match suggested_shards(nodes, shards.len()) {
-            Some(more) => format!("{warning}; to use all nodes, move to more shards: `quorate grow --shards {more}`"),
+            Some(more) => {
+                format!("{warning}; to use all nodes, move to more shards: `{} grow --shards {more}`", program::name())
+            }
             None => warning,
         }
     })

@@ -24,6 +24,7 @@ use axum::{
     http::Uri,
 };
 use quorate_runtime::__private::{StoredToken, TokenChange, TokenRefusal};
+use quorate_telemetry::__private::program;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -95,7 +96,7 @@ pub async fn create(Path(name): Path<String>, change: Change<CreateToken>) -> Re
     if change.api.options.tokens.is_empty() {
         let detail = "this node has no `http.tokens`, so it asks nobody for a token; put an admin's token there first, as \
                       `quorate init` does";
-        return Err(Problem::new(Code::Conflict, detail));
+        return Err(Problem::new(Code::Conflict, program::named(detail)));
     }
     change.value.check(&name)?;
     let CreateToken { role, scopes, sha256 } = &change.value;

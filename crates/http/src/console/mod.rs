@@ -23,6 +23,7 @@ use axum::{
     http::{Uri, header},
     response::{IntoResponse, Redirect, Response},
 };
+use quorate_telemetry::__private::program;
 
 const PAGE: &str = include_str!("page.html");
 const STYLE: &str = include_str!("style.css");
@@ -45,7 +46,7 @@ impl Document {
     pub fn new(app: &[&str]) -> Self {
         let app: String = app.iter().map(|script| format!("{{\n{script}}}\n")).collect();
         let script = format!("\"use strict\";\n{}{app}{OPERATORS}start();\n", FRAME.concat());
-        Self(PAGE.replace("{{style}}", STYLE).replace("{{script}}", &script))
+        Self(program::named(&PAGE.replace("{{style}}", STYLE).replace("{{script}}", &script)))
     }
 }
 

@@ -9,6 +9,7 @@ use crate::{
     routes::Routes,
 };
 use axum::{Json, extract::Path, http::Uri};
+use quorate_telemetry::__private::program;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -23,7 +24,7 @@ pub struct Explanation {
     r#type: String,
     status: u16,
     title: &'static str,
-    fix: &'static str,
+    fix: String,
     documentation: String,
 }
 
@@ -44,7 +45,7 @@ pub async fn explain(Path(code): Path<String>, uri: Uri) -> Result<Json<Explanat
         r#type: known.uri(),
         status: known.status().as_u16(),
         title: known.title(),
-        fix: known.fix(),
+        fix: program::named(known.fix()),
         documentation: format!("docs/reference/errors.md#{}", known.as_str()),
     }))
 }

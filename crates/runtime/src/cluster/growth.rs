@@ -12,6 +12,7 @@ use crate::{
 use bytesize::ByteSize;
 use futures::future::{BoxFuture, join_all};
 use quorate_entity::{GroupId, ShardId};
+use quorate_telemetry::__private::program;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -115,7 +116,7 @@ pub enum GrowError {
         wanted: u16,
     },
     /// Another move is under way.
-    #[error("the cluster is moving to {shards} shards; wait for that, or end it with `quorate grow --cancel`")]
+    #[error("the cluster is moving to {shards} shards; wait for that, or end it with `{program} grow --cancel`", program = program::name())]
     OtherMove {
         /// The number of shards to which that move leads.
         shards: u16,
@@ -130,7 +131,7 @@ pub enum GrowError {
     #[error("the cluster has begun {MOVES_MAX} moves, which is the limit; restore a backup into a new cluster")]
     TooManyMoves,
     /// A replica of this shard is barred, or differs from another one.
-    #[error("a replica of shard {0} may be wrong, so it must not be copied; `quorate status` names it")]
+    #[error("a replica of shard {0} may be wrong, so it must not be copied; `{program} status` names it", program = program::name())]
     WrongReplica(ShardId),
     /// There is nothing to cancel.
     #[error("no move is under way; one that has switched to its new shards cannot be taken back")]

@@ -20,6 +20,7 @@ use crate::{
 };
 use futures::future::join_all;
 use quorate_entity::{GroupId, ShardId};
+use quorate_telemetry::__private::program;
 use std::time::Duration;
 
 /// Time limit for one step in one shard, without the wait for jobs.
@@ -62,7 +63,7 @@ pub enum HoldError {
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
     /// Some shards may be held, and others not. Hold the cluster again, or end the hold.
-    #[error("{0}; the cluster may be held in part: repeat `quorate hold`, or `quorate hold --off`")]
+    #[error("{0}; the cluster may be held in part: repeat `{program} hold`, or `{program} hold --off`", program = program::name())]
     InPart(Unavailable),
     /// Another caller has ended the hold before it was complete.
     #[error("somebody has ended the hold before it was complete")]

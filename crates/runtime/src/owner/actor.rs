@@ -278,7 +278,8 @@ impl EntityActor {
             tracing::warn!(
                 entity = %self.key, limit = self.session.options.outbox_per_cause,
                 "one command has led to more effects than `shard.outbox_per_cause`: those that lead to more of them \
-                 wait. If it is a defect, stop the entity: `quorate entity TYPE ID --stop`"
+                 wait. If it is a defect, stop the entity: `{} entity TYPE ID --stop`",
+                quorate_telemetry::__private::program::name()
             );
         }
         Unavailable::Overloaded { limit: "shard.outbox_per_cause".into() }

@@ -4,6 +4,7 @@
 //! it. So a new reason to wait is an [`Unavailable::Overloaded`] with a fixed text, which both of them retry.
 
 use super::Unavailable;
+use quorate_telemetry::__private::program;
 use std::fmt::Display;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,7 +91,7 @@ impl Unavailable {
 
     /// The error for a backup of a shard whose replicas differ, while nobody knows which of them is right.
     pub fn replicas_differ(shard: impl Display) -> Self {
-        Reason::ReplicasDiffer.with(&format!(" in shard {shard}; `quorate status` names them"))
+        Reason::ReplicasDiffer.with(&format!(" in shard {shard}; `{} status` names them", program::name()))
     }
 
     /// True if a shard's replicas differ, and no majority agrees. Nothing happened. An operator must choose between them.
@@ -101,7 +102,7 @@ impl Unavailable {
     /// The error of a node that differs from its cluster in a setting on which the request depends.
     #[doc(hidden)]
     pub fn setting_differs(key: &str) -> Self {
-        Reason::SettingDiffers.with(&format!(" `{key}`; `quorate status` names the node"))
+        Reason::SettingDiffers.with(&format!(" `{key}`; `{} status` names the node", program::name()))
     }
 
     /// True if a node has refused the request, because one of its settings differs from the cluster's. Nothing happened.
@@ -120,7 +121,7 @@ impl Unavailable {
     }
 
     pub(crate) fn actor_is_down(name: &str, id: &str) -> Self {
-        Reason::ActorIsDown.with(&format!(" {name}/{id}; `quorate actors` shows its state"))
+        Reason::ActorIsDown.with(&format!(" {name}/{id}; `{} actors` shows its state", program::name()))
     }
 
     /// True if a hosted actor has not started in time, for example because it keeps failing. Nothing happened.

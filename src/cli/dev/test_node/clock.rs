@@ -1,12 +1,12 @@
 //! `POST /admin/v1/test/clock`: moves the clock, and answers when all that is due has been woken.
 
-use crate::work::{settle_runs, settle_tasks};
+use crate::Cluster;
 use axum::{Json, Router, body::Bytes, extract::State, routing::post};
 use quorate_http::{
     problem::{FieldError, Problem},
     time::{duration_ms, rfc3339},
 };
-use quorate_runtime::cluster::{ClockHand, Cluster, Unavailable};
+use quorate_runtime::cluster::{ClockHand, Unavailable};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::{sync::Arc, time::Duration};
@@ -14,8 +14,6 @@ use tokio::sync::Mutex;
 
 /// The longest step of the clock.
 const ADVANCE_MS_MAX: u64 = 3660 * 24 * 3_600_000;
-/// Maximum time to wake the tasks that are due.
-const WAKE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Clone)]
 struct TestClock {
@@ -53,12 +51,22 @@ async fn settle(cluster: &Cluster) -> Result<Option<u64>, Unavailable> {
     let mut next_ms = None;
     // A task or a run that is woken can tell its parent or its children.
     for _ in 0..2 {
-        let effect_ms = cluster.settle().await?;
-        let task_ms = settle_tasks(cluster, WAKE_TIMEOUT).await?;
-        let run_ms = settle_runs(cluster, WAKE_TIMEOUT).await?;
-        next_ms = [effect_ms, task_ms, run_ms].into_iter().flatten().min();
+        next_ms = cluster.settle().await?;
+        #[cfg(feature = "work")]
+        if cluster.has_work_app() {
+            next_ms = next_ms.into_iter().chain(settle_work(&cluster.clone().into()).await?).min();
+        }
     }
     Ok(next_ms)
+}
+
+#[cfg(feature = "work")]
+async fn settle_work(cluster: &quorate_runtime::Cluster) -> Result<Option<u64>, Unavailable> {
+    /// Maximum time to wake the tasks that are due.
+    const WAKE_TIMEOUT: Duration = Duration::from_secs(30);
+    let task_ms = crate::work::settle_tasks(cluster, WAKE_TIMEOUT).await?;
+    let run_ms = crate::work::settle_runs(cluster, WAKE_TIMEOUT).await?;
+    Ok(task_ms.into_iter().chain(run_ms).min())
 }
 
 fn invalid() -> Problem {
@@ -66,7 +74,7 @@ fn invalid() -> Problem {
     Problem::validation(vec![FieldError { field: "advance".into(), detail }])
 }
 
-#[cfg(test)]
+#[cfg(all(test, feature = "work"))]
 mod tests {
     use super::*;
     use crate::{cluster::Clock, work};
@@ -89,7 +97,7 @@ mod tests {
         let (clock, hand) = Clock::movable();
         let cluster = work::register(crate::Cluster::in_memory(1)).clock(clock).start().await.expect("a node");
         let node = cluster.node_router(&quorate_http::Options::default());
-        let router = route(cluster.clone().into(), hand).fallback_service(node);
+        let router = route(cluster.clone(), hand).fallback_service(node);
         let began_ms = cluster.now_ms();
         let step = async |advance: &str| {
             let moved = send(&router, "POST /admin/v1/test/clock", json!({"advance": advance})).await;

@@ -2,6 +2,7 @@
 
 use super::trust::AsOfAClient;
 use crate::files::pem::{Leaf, PemFile, now};
+use quorate_telemetry::__private::program;
 use std::{path::PathBuf, sync::Arc};
 use tokio_rustls::rustls::{
     self, ClientConfig, RootCertStore, ServerConfig,
@@ -45,7 +46,8 @@ impl Files {
         if !leaf.names.iter().any(|one| one == name) {
             let names = leaf.names.join(", ");
             return Err(self.certificate.refused(format_args!(
-                "is for {names:?}, and this node is {name:?}; create one with `quorate certs node {name}`"
+                "is for {names:?}, and this node is {name:?}; create one with `{} certs node {name}`",
+                program::name()
             )));
         }
         let pair = |error: rustls::Error| {
@@ -94,7 +96,11 @@ fn explain(error: &rustls::Error, name: &str, leaf: &Leaf) -> String {
     use rustls::CertificateError as Bad;
     match error {
         rustls::Error::InvalidCertificate(Bad::Expired | Bad::ExpiredContext { .. }) => {
-            format!("expired at {}; create a new one with `quorate certs node {name} --overwrite`", leaf.not_after_text)
+            format!(
+                "expired at {}; create a new one with `{} certs node {name} --overwrite`",
+                leaf.not_after_text,
+                program::name()
+            )
         }
         rustls::Error::InvalidCertificate(Bad::UnknownIssuer | Bad::BadSignature) => {
             "was not issued by the authority in transport.tls.ca_file".into()

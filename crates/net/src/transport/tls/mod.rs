@@ -28,6 +28,7 @@ use crate::files::{
     pem::{ExpiryReport, Leaf, PemFile},
 };
 use files::Loaded;
+use quorate_telemetry::__private::program;
 use serde::{Deserialize, Serialize};
 use std::{fmt, io, path::PathBuf, sync::Arc};
 use tokio::net::TcpStream;
@@ -105,7 +106,7 @@ impl Tls {
     /// Checks the files until this future is dropped. New certificates are used from the next connection on. Warns
     /// before a certificate expires.
     pub(super) async fn watch(self) {
-        let fix = format!("create a new one with `quorate certs node {} --overwrite`", self.name);
+        let fix = format!("create a new one with `{} certs node {} --overwrite`", program::name(), self.name);
         let mut expiry = ExpiryReport::new("cluster", fix);
         self.loaded.watch(move |loaded| expiry.check(loaded.not_after)).await;
     }

@@ -1,8 +1,8 @@
 //! `quorate queues`.
 
-use super::{
+use crate::cli::{
     Failure,
-    args::{QueueAction, Queues},
+    args::List,
     jobs::{show_page, with_more},
     operator::{client, list, post, text},
     output,
@@ -10,6 +10,25 @@ use super::{
 };
 use quorate_client::node as http;
 use serde_json::Value;
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Queues {
+    /// Change the tasks of a queue; without it, the queues are listed
+    #[arg(value_enum, requires = "queue")]
+    pub action: Option<QueueAction>,
+    /// Name of the queue
+    pub queue: Option<String>,
+    #[command(flatten)]
+    pub list: List,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+pub(super) enum QueueAction {
+    /// Cancel its scheduled and queued tasks
+    Purge,
+    /// Run its failed tasks again
+    RetryFailed,
+}
 
 pub(super) async fn run(args: &Queues) -> Result<(), Failure> {
     let (Some(action), Some(queue)) = (args.action, &args.queue) else {

@@ -1,12 +1,12 @@
 //! A worker for the workload `task`. It leases tasks in batches, and completes them at once.
 
+use super::args::Workload;
 use super::{
     sender::{Load, Sample, Target, judge},
     trace::Trace,
     wire::Connection,
     worker::ERROR_PAUSE,
 };
-use crate::cli::args::Workload;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::json;
 use std::time::Duration;

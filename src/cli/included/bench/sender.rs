@@ -1,16 +1,14 @@
 //! One connection of the load.
 
 use super::{
+    args::{Bench, Workload},
     receipts::Receipts,
     stats::Live,
     trace::Trace,
     wire::{Answer, Connection, find, string_field},
     workload::{Envelope, Requests},
 };
-use crate::cli::{
-    Failure,
-    args::{Bench, Workload},
-};
+use crate::cli::Failure;
 use quorate_client::node::Client;
 use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;

@@ -9,7 +9,7 @@
 mod actors;
 mod summary;
 
-use super::{
+use crate::cli::{
     Failure,
     dev::{self, Plan},
     output,

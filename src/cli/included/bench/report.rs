@@ -1,7 +1,7 @@
 //! The result, for people and scripts.
 
+use super::args;
 use super::{stats::Stats, worker::Window};
-use crate::cli::args;
 use serde::Serialize;
 use std::{collections::BTreeMap, time::Duration};
 

@@ -9,6 +9,7 @@
 //! so the latencies also include the wait for a free connection during a stall. With `--arrivals`, no request waits for
 //! another one.
 
+mod args;
 mod arrivals;
 mod basket;
 mod consumer;
@@ -25,7 +26,8 @@ mod workload;
 
 pub(super) use arrivals::Step;
 
-use super::{Failure, args, open_files, output};
+use crate::cli::{Failure, open_files, output};
+pub(super) use args::Bench;
 use receipts::Receipts;
 use report::Report;
 use schedule::Schedule;

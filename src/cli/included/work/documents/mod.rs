@@ -10,7 +10,7 @@ mod import;
 mod line;
 mod records;
 
-use super::{
+use crate::cli::{
     Failure,
     args::Operator,
     operator::{client, failure, refusal},

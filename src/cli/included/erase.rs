@@ -1,6 +1,6 @@
 //! `quorate erase`
 
-use super::{
+use crate::cli::{
     Failure,
     args::Operator,
     operator::{accept, client, failure, get, list, new_key, text},

@@ -1,12 +1,12 @@
 //! Prepares a run: finds the nodes, and creates stock and orders to read.
 
 use super::{
+    args::{Bench, Workload},
     wire::{Connection, string_field},
     workload::{Envelope, Requests, sku},
 };
 use crate::cli::{
     Failure,
-    args::{Bench, Workload},
     operator::{failure, list},
 };
 use quorate_client::{

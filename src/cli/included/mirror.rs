@@ -1,6 +1,6 @@
 //! `quorate mirror`
 
-use super::{Failure, args::Target, output, signals::Signals};
+use crate::cli::{Failure, args::Target, output, signals::Signals};
 use quorate_mirror::{Destination, Error, Options, WAIT};
 use quorate_runtime::config::Secret;
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub(super) struct Mirror {
     #[arg(long)]
     once: bool,
     /// How long --once waits for PostgreSQL or a cluster that is down
-    #[arg(long, default_value = "30s", value_parser = super::args::duration, value_name = "DURATION", requires = "once")]
+    #[arg(long, default_value = "30s", value_parser = crate::cli::args::duration, value_name = "DURATION", requires = "once")]
     wait: Duration,
     #[command(flatten)]
     target: Target,

@@ -7,7 +7,6 @@ use axum::{
     http::{HeaderMap, StatusCode},
     routing,
 };
-use clap::Parser;
 use serde_json::{Value, json};
 use std::{collections::BTreeSet, sync::Mutex};
 
@@ -60,11 +59,9 @@ async fn pretend() -> (String, Arc<Seen>) {
 async fn bench(url: &str, arguments: &[&str]) -> (Result<(), Failure>, Value) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let file = dir.path().join("result.json");
-    let fixed =
-        ["quorate", "bench", "--duration", "300ms", "--warmup", "50ms", "--concurrency", "4", "--url", url, "--json"];
+    let fixed = ["--duration", "300ms", "--warmup", "50ms", "--concurrency", "4", "--url", url, "--json"];
     let all = fixed.iter().copied().chain([file.to_str().expect("a path")]).chain(arguments.iter().copied());
-    let args = args::Args::try_parse_from(all).expect("valid arguments");
-    let args::Command::Bench(args) = args.command else { panic!("not a bench") };
+    let args = crate::cli::args::parse(&Vec::from_iter(all));
     let result = run(&args).await;
     let report = std::fs::read(&file).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
     (result, report)
@@ -136,9 +133,8 @@ async fn overload_shows_as_latency_and_unsent_requests() {
 async fn trace_of(urls: &str, arguments: &[&str]) -> Vec<Vec<String>> {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let file = dir.path().join("trace.tsv");
-    let fixed = ["quorate", "bench", "--url", urls, "--trace", file.to_str().expect("a path")];
-    let args = args::Args::try_parse_from(fixed.iter().chain(arguments).copied()).expect("valid arguments");
-    let args::Command::Bench(args) = args.command else { panic!("not a bench") };
+    let fixed = ["--url", urls, "--trace", file.to_str().expect("a path")];
+    let args = crate::cli::args::parse(&[&fixed, arguments].concat());
     assert_eq!(run(&args).await, Ok(()));
     let text = std::fs::read_to_string(&file).expect("the trace");
     text.lines().skip(1).map(|line| line.split('\t').map(str::to_owned).collect()).collect()

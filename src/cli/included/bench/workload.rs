@@ -1,7 +1,7 @@
 //! The requests of a workload, as prepared bytes with a few variable fields.
 
+use super::args::Workload;
 use super::{basket, wire::find};
-use crate::cli::args::Workload;
 use quorate_runtime::config::Secret;
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 

@@ -1,6 +1,6 @@
 //! `quorate reconcile`
 
-use super::{
+use crate::cli::{
     Failure,
     args::Operator,
     operator::{accept, failure, list, text},
