@@ -19,7 +19,7 @@ from quorate_client.transport.wire import read_response, request_bytes
 
 @pytest.fixture(params=["direct", "httpx"])
 def either_app(request, cluster):
-    """An address with a user name goes through httpx, as one with TLS does."""
+    """An address with a user name goes through httpx."""
     app = Quorate(cluster.urls[0] if request.param == "direct" else cluster.urls[0].replace("//", "//@"))
     assert (direct.origin_of(app.nodes[0]) is None) == (request.param == "httpx")
     yield app

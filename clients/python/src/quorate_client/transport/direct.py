@@ -1,7 +1,7 @@
 """Sends requests over plain sockets, which takes a fraction of the processor time that httpx needs.
 
-This serves `http://` addresses without a proxy. The sockets belong to no event loop, so a program that starts a loop
-for each call still uses one connection. They never block, because each change of that mode is a system call.
+This serves all addresses without a proxy. The sockets belong to no event loop, so a program that starts a loop for each
+call still uses one connection. They never block, because each change of that mode is a system call.
 """
 
 from __future__ import annotations
@@ -13,15 +13,20 @@ import functools
 import os
 import select
 import socket
+import ssl
 import time
 import urllib.parse
 import urllib.request
 import weakref
-from typing import Any, NamedTuple
+from collections.abc import Generator
+from typing import NamedTuple, TypeVar, cast
 
 import httpx
 
-from .wire import Answer, read_response
+from .tls import Tls
+from .wire import Answer, Reading, read_response
+
+T = TypeVar("T")
 
 IDLE_MAX = 128
 """Unused connections that stay open, for each node."""
@@ -30,6 +35,7 @@ IDLE_SECONDS = 20.0
 """A connection that was unused for longer is closed. Nodes close it after 30 s."""
 
 _RECEIVE_BYTES = 64 * 1024
+_PORTS = {"http": 80, "https": 443}
 
 
 class Origin(NamedTuple):
@@ -38,9 +44,21 @@ class Origin(NamedTuple):
     authority: str
     prefix: str
     """The path of the API behind a reverse proxy."""
+    has_tls: bool = False
 
 
-_Idle = dict[Origin, collections.deque[tuple[socket.socket, float]]]
+class _Connection(NamedTuple):
+    socket: socket.socket
+    tls: Tls | None
+
+    def conversation(self, request: bytes) -> tuple[bytes, Reading]:
+        """The bytes to send, and the reader of the received ones."""
+        if self.tls is None:
+            return request, read_response()
+        return self.tls.encrypt(request), self.tls.decrypt_for(read_response())
+
+
+_Idle = dict[Origin, collections.deque[tuple[_Connection, float]]]
 """The unused connections to each node, with the time of their last use."""
 
 
@@ -53,19 +71,24 @@ class Exchange(NamedTuple):
 
 @functools.lru_cache(maxsize=256)
 def origin_of(node: str) -> Origin | None:
-    """`None` if the address needs httpx: for TLS, a proxy or a password."""
+    """`None` if the address needs httpx: for a proxy or a password."""
     url = urllib.parse.urlsplit(node)
-    if os.name != "posix" or url.scheme != "http" or not url.hostname or "@" in node or not node.isascii():
+    if os.name != "posix" or url.scheme not in _PORTS or not url.hostname or "@" in node or not node.isascii():
         return None
-    if {"http", "all"} & urllib.request.getproxies().keys() and not urllib.request.proxy_bypass(url.netloc):
+    if {url.scheme, "all"} & urllib.request.getproxies().keys() and not urllib.request.proxy_bypass(url.netloc):
         return None
-    return Origin(url.hostname, url.port or 80, url.netloc, url.path)
+    return Origin(url.hostname, url.port or _PORTS[url.scheme], url.netloc, url.path, url.scheme == "https")
 
 
 class Connections:
-    """Open connections to nodes. Usable from several threads and event loops, and after a fork."""
+    """Open connections to nodes. Usable from several threads and event loops, and after a fork.
 
-    def __init__(self) -> None:
+    `verify` is that of httpx.
+    """
+
+    def __init__(self, verify: ssl.SSLContext | bool = True) -> None:
+        self._verify = verify
+        self._context: ssl.SSLContext | None = None
         self._idle: _Idle = collections.defaultdict(collections.deque)
         self._process = os.getpid()
         # In a reference cycle, a socket can be finalized before `__del__` of its owner, and then warns that it is open.
@@ -83,45 +106,49 @@ class Connections:
         origin, connection = exchange.origin, self._take(exchange.origin)
         try:
             if connection is None:
-                connection = socket.create_connection((origin.host, origin.port), exchange.connect_timeout)
-                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                connection.setblocking(False)
-            unsent = exchange.request
-            while unsent := _send_some(connection, unsent):
-                _wait(connection, exchange.timeout, to_write=True)
-            reading = read_response()
-            next(reading)
-            while True:
-                _wait(connection, exchange.timeout, to_write=False)
-                try:
-                    reading.send(connection.recv(_RECEIVE_BYTES))
-                except BlockingIOError:
-                    continue
-        except StopIteration as end:
+                tls = self._tls_for(origin)
+                connection = _Connection(_connect(origin, exchange.connect_timeout), tls)
+                while tls and (flight := tls.next_flight()) is not None:
+                    _converse(connection.socket, flight, tls.read_flight(), exchange.connect_timeout)
+            answer = _converse(connection.socket, *connection.conversation(exchange.request), exchange.timeout)
             finished, connection = connection, None
-            return self._finish(origin, finished, *end.value)
+            return self._finish(origin, finished, *answer)
         except OSError as error:
             raise httpx.NetworkError(str(error)) from error
         finally:
             if connection is not None:
-                connection.close()
+                connection.socket.close()
 
     async def send_async(self, exchange: Exchange) -> Answer:
         """Raises the exceptions of httpx."""
         origin, connection = exchange.origin, self._take(exchange.origin)
         try:
             if connection is None:
-                connection = await asyncio.wait_for(_connect(origin), exchange.connect_timeout)
-            answer = await _converse(connection, exchange)
+                tls = self._tls_for(origin)
+                connection = _Connection(await asyncio.wait_for(_connect_async(origin), exchange.connect_timeout), tls)
+                while tls and (flight := tls.next_flight()) is not None:
+                    await _converse_async(connection.socket, flight, tls.read_flight(), exchange.connect_timeout)
+            request, reading = connection.conversation(exchange.request)
+            answer = await _converse_async(connection.socket, request, reading, exchange.timeout)
             finished, connection = connection, None
             return self._finish(origin, finished, *answer)
         except (OSError, asyncio.TimeoutError) as error:
             raise httpx.NetworkError(str(error) or "timed out") from error
         finally:
             if connection is not None:
-                connection.close()
+                connection.socket.close()
 
-    def _take(self, origin: Origin) -> socket.socket | None:
+    def _tls_for(self, origin: Origin) -> Tls | None:
+        if not origin.has_tls:
+            return None
+        if self._context is None:
+            verify = self._verify
+            self._context = verify if isinstance(verify, ssl.SSLContext) else httpx.create_ssl_context(verify=verify)
+        # Another user of the context may have offered HTTP/2.
+        self._context.set_alpn_protocols(["http/1.1"])
+        return Tls(self._context, origin.host)
+
+    def _take(self, origin: Origin) -> _Connection | None:
         if self._process != os.getpid():
             # These are the parent's connections.
             self.close()
@@ -131,16 +158,16 @@ class Connections:
                 connection, since = self._idle[origin].pop()
             except IndexError:
                 return None
-            if time.monotonic() - since < IDLE_SECONDS and _is_open(connection):
+            if time.monotonic() - since < IDLE_SECONDS and _is_open(connection.socket):
                 return connection
-            connection.close()
+            connection.socket.close()
 
-    def _finish(self, origin: Origin, connection: Any, response: Answer, stays_open: bool) -> Answer:
+    def _finish(self, origin: Origin, connection: _Connection, response: Answer, stays_open: bool) -> Answer:
         idle = self._idle[origin]
         if stays_open and len(idle) < IDLE_MAX:
             idle.append((connection, time.monotonic()))
         else:
-            connection.close()
+            connection.socket.close()
         return response
 
 
@@ -148,7 +175,7 @@ def _close_all(idle: _Idle) -> None:
     for of_node in list(idle.values()):
         with contextlib.suppress(IndexError):
             while True:
-                of_node.pop()[0].close()
+                of_node.pop()[0].socket.close()
 
 
 def _is_open(connection: socket.socket) -> bool:
@@ -160,7 +187,16 @@ def _is_open(connection: socket.socket) -> bool:
     return False
 
 
-async def _connect(origin: Origin) -> socket.socket:
+def _connect(origin: Origin, timeout: float) -> socket.socket:
+    with contextlib.ExitStack() as unused:
+        connection = unused.enter_context(socket.create_connection((origin.host, origin.port), timeout))
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        connection.setblocking(False)
+        unused.pop_all()
+        return connection
+
+
+async def _connect_async(origin: Origin) -> socket.socket:
     loop = asyncio.get_running_loop()
     try:
         found = socket.getaddrinfo(origin.host, origin.port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
@@ -206,14 +242,30 @@ def _wait(connection: socket.socket, timeout: float, *, to_write: bool) -> None:
         raise TimeoutError("timed out")
 
 
-async def _converse(connection: socket.socket, exchange: Exchange) -> tuple[Answer, bool]:
+def _converse(connection: socket.socket, unsent: bytes, reading: Generator[None, bytes, T], timeout: float) -> T:
+    while unsent := _send_some(connection, unsent):
+        _wait(connection, timeout, to_write=True)
+    next(reading)
+    while True:
+        _wait(connection, timeout, to_write=False)
+        try:
+            reading.send(connection.recv(_RECEIVE_BYTES))
+        except StopIteration as end:
+            return cast(T, end.value)
+        except BlockingIOError:
+            continue
+
+
+async def _converse_async(
+    connection: socket.socket, request: bytes, reading: Generator[None, bytes, T], timeout: float
+) -> T:
     """One future and one timer serve the whole answer. `sock_recv` and `asyncio.timeout` take much longer."""
-    loop, descriptor, reading = asyncio.get_running_loop(), connection.fileno(), read_response()
-    deadline = loop.time() + exchange.timeout
-    if unsent := _send_some(connection, exchange.request):
+    loop, descriptor = asyncio.get_running_loop(), connection.fileno()
+    deadline = loop.time() + timeout
+    if unsent := _send_some(connection, request):
         with contextlib.suppress(BrokenPipeError, ConnectionResetError):
-            await asyncio.wait_for(loop.sock_sendall(connection, unsent), exchange.timeout)
-    answered: asyncio.Future[tuple[Answer, bool]] = loop.create_future()
+            await asyncio.wait_for(loop.sock_sendall(connection, unsent), timeout)
+    answered: asyncio.Future[T] = loop.create_future()
 
     def receive(*, is_late: bool = False) -> None:
         if answered.done():

@@ -143,7 +143,7 @@ class AsyncIO:
     def __init__(self, *, verify: ssl.SSLContext | bool) -> None:
         self._verify = verify
         self._loops: dict[asyncio.AbstractEventLoop, _LoopState] = {}
-        self._connections = Connections()
+        self._connections = Connections(verify)
 
     async def send(self, request: httpx.Request, *, waits: bool) -> httpx.Response:
         pool = await self._state().pool(waits, self._verify)
@@ -185,7 +185,7 @@ class BlockingIO:
         self._lock = threading.Lock()
         self._client: httpx.Client | None = None
         self._process = 0
-        self._connections = Connections()
+        self._connections = Connections(verify)
 
     async def send(self, request: httpx.Request, *, waits: bool) -> httpx.Response:
         return self._open().send(request)
