@@ -43,7 +43,7 @@ pub(super) async fn run(args: Mirror) -> Result<(), Failure> {
     let mut signals = Signals::listen()?;
     let Mirror { to, schema, events, rebuild, once, wait, target } = args;
     if !once {
-        super::signals::survive_reload_signals()?;
+        crate::signals::survive_reload_signals()?;
     }
     let options = Options {
         to: Destination::parse(to.expose(), None).map_err(failure)?,

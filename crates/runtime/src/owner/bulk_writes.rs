@@ -1,7 +1,7 @@
 //! Slows down clients that overwrite large values faster than merges can free the old ones.
 //!
-//! They wait before their commands begin. Checkpoints that waited instead would keep the changes in memory. Small commands
-//! never wait, because they cost the merges little.
+//! They wait before their commands begin. Checkpoints that waited instead would keep the changes in memory. A batch waits
+//! once for all its commands. Single small commands never wait, because they cost the merges little.
 
 use crate::request::{Cause, CommandRequest};
 use std::time::Duration;

@@ -267,21 +267,27 @@ impl Session {
     /// Passes a command to its entity's actor. The returned future waits for the answer. It does not hold the command,
     /// because many other futures contain it.
     pub fn command(self: &Arc<Self>, request: CommandRequest) -> impl Future<Output = CommandReply> {
-        if self.must_wait(&request) {
+        let waits_for_merges = bulk_writes::is_bulk(&request) && self.group.is_outgrowing_merges();
+        if waits_for_merges || self.limit_for(&request).is_some() {
             Either::Right(Box::pin(self.command_after_waits(request)))
         } else {
             Either::Left(reply_of(self.begin(request)))
         }
     }
 
-    fn must_wait(&self, request: &CommandRequest) -> bool {
-        let waits_for_memory = self.large_commands.is_some() && LargeCommands::must_wait(request);
-        waits_for_memory || (bulk_writes::is_bulk(request) && self.group.is_outgrowing_merges())
+    /// The limit of memory for which a command must wait.
+    fn limit_for(&self, request: &CommandRequest) -> Option<&LargeCommands> {
+        self.large_commands.as_ref().filter(|_| LargeCommands::must_wait(request))
+    }
+
+    /// Returns at once unless [bulk writes](bulk_writes) must wait.
+    pub(super) async fn wait_for_merges(&self) {
+        bulk_writes::wait_for_merges(|| self.group.is_outgrowing_merges(), self.options.command_timeout).await;
     }
 
     async fn command_after_waits(self: &Arc<Self>, request: CommandRequest) -> CommandReply {
-        bulk_writes::wait_for_merges(|| self.group.is_outgrowing_merges(), self.options.command_timeout).await;
-        let Some(large) = self.large_commands.as_ref().filter(|_| LargeCommands::must_wait(&request)) else {
+        self.wait_for_merges().await;
+        let Some(large) = self.limit_for(&request) else {
             return reply_of(self.begin(request)).await;
         };
         match large.room(self, request.command.bytes.len()).await {
@@ -314,7 +320,7 @@ impl Session {
 
     /// Like [`Session::command`]. `None` if the command is refused, or would have to wait for room.
     pub fn offer(self: &Arc<Self>, request: CommandRequest) -> Option<oneshot::Receiver<CommandReply>> {
-        if self.must_wait(&request) {
+        if self.limit_for(&request).is_some() {
             return None;
         }
         let (permit, (caller, answered)) = (self.admit(&request).ok()?, oneshot::channel());

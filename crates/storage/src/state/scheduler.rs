@@ -109,6 +109,8 @@ struct Findings {
     is_short: bool,
     /// The size of all files.
     file_bytes: u64,
+    /// True if a partition has much garbage, and no pin keeps it.
+    has_garbage_to_collect: bool,
 }
 
 impl Scheduler {
@@ -203,6 +205,7 @@ impl Scheduler {
             let pinned = run_ids(pins.iter().filter_map(|pin| pin.list().ok()));
             let piece_bytes = store.piece_bytes(list);
             let needs = Needs { tiers: list, garbage: &estimate.garbage, pinned: &pinned, piece_bytes, room };
+            findings.has_garbage_to_collect |= needs.has_much_garbage() && needs.frozen_tiers() == 0;
             let mut first_free = None;
             for merge in self.merges.iter_mut().filter(|merge| merge.merging.partition == *partition) {
                 let range = merge.merging.range(list);
@@ -243,9 +246,7 @@ impl Scheduler {
 
     /// Tells the writers whether they outrun the merges of garbage. A light load never does, however long a merge takes.
     fn limit_growth(&mut self, findings: &Findings) {
-        let running = self.merges.iter().filter(|merge| !merge.is_paused).map(|merge| merge.reason);
-        let mut reasons = running.chain(findings.due.iter().map(|due| due.reason));
-        if reasons.any(Reason::frees_space) {
+        if findings.has_garbage_to_collect {
             let growth_min = GROWTH_PIECES_MIN * self.work.store.piece_bytes_min();
             self.file_bytes_max.get_or_insert(findings.file_bytes + growth_min.max(findings.file_bytes / GROWTH_PARTS));
         } else {
@@ -266,7 +267,7 @@ impl Scheduler {
     }
 
     fn continue_merge(&mut self, merge: Planned, room: Room) -> Result<Did, Error> {
-        let frees_space = merge.reason.frees_space();
+        let frees_space = matches!(merge.reason, Reason::Garbage | Reason::UrgentGarbage);
         let stepped =
             self.work.merge(&merge.merging, if frees_space { room.to_free_bytes } else { room.free_bytes })?;
         let is_long = self.left_bytes(&merge) > LONG_PURGE_PIECES * self.work.store.piece_bytes_min();
@@ -302,12 +303,6 @@ impl Scheduler {
 
     fn left_bytes(&self, merge: &Planned) -> u64 {
         merge.merging.left_bytes(&self.work.store.list(merge.merging.partition))
-    }
-}
-
-impl Reason {
-    fn frees_space(self) -> bool {
-        matches!(self, Self::Garbage | Self::UrgentGarbage)
     }
 }
 

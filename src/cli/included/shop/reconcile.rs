@@ -50,7 +50,7 @@ struct Summary {
 
 pub(super) async fn run(args: &Reconcile) -> Result<(), Failure> {
     let target = &args.operator.target;
-    let client = super::target::client(target).await?.with_timeout(target.timeout.max(PAGE_TIMEOUT_MIN));
+    let client = crate::cli::target::client(target).await?.with_timeout(target.timeout.max(PAGE_TIMEOUT_MIN));
     let mut summary = Summary::default();
     let ended = read_all(&client, args, &mut summary).await;
     output::redraw("");

@@ -23,6 +23,7 @@ impl OwnedShard {
         idempotency: Option<&Idempotency>,
         deadline: Instant,
     ) -> Vec<Option<(E::Reply, bool)>> {
+        self.0.wait_for_merges().await;
         let (began, mut replies) = (Instant::now(), Vec::with_capacity(commands.len()));
         if !self.0.group.is_stalled() && !self.0.machine.is_barred() {
             let keys: Vec<_> = commands.iter().map(|(id, _)| key_of::<E>(id).ok()).collect();
