@@ -53,6 +53,7 @@ struct Inner {
     state_tiers: AtomicU64,
     missing_room_bytes: AtomicU64,
     is_outgrowing_merges: AtomicBool,
+    has_pinned_garbage: AtomicBool,
     faults: Faults,
 }
 
@@ -121,6 +122,7 @@ impl DiskSpace {
             state_tiers: AtomicU64::new(0),
             missing_room_bytes: AtomicU64::new(0),
             is_outgrowing_merges: AtomicBool::new(false),
+            has_pinned_garbage: AtomicBool::new(false),
             faults,
         }))
     }
@@ -234,6 +236,16 @@ impl DiskSpace {
     #[doc(hidden)]
     pub fn is_outgrowing_merges(&self) -> bool {
         self.0.is_outgrowing_merges.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_pinned_garbage(&self, is_pinned: bool) {
+        self.0.has_pinned_garbage.store(is_pinned, Ordering::Relaxed);
+    }
+
+    /// Returns `true` while a merge of garbage waits for a reader of old files.
+    #[doc(hidden)]
+    pub fn has_pinned_garbage(&self) -> bool {
+        self.0.has_pinned_garbage.load(Ordering::Relaxed)
     }
 
     /// Size of the files of the state; 0 with the engine `sled`.

@@ -68,9 +68,8 @@ impl Replicas {
         self.0.space.is_low()
     }
 
-    /// True while this node's state grows faster than its merges remove the garbage.
-    pub fn is_outgrowing_merges_here(&self) -> bool {
-        self.0.space.is_outgrowing_merges()
+    pub fn space_here(&self) -> &DiskSpace {
+        &self.0.space
     }
 
     /// Records a follower's report about its disk.

@@ -111,6 +111,8 @@ struct Findings {
     file_bytes: u64,
     /// True if a partition has much garbage, and no pin keeps it.
     has_garbage_to_collect: bool,
+    /// True if a partition has much garbage that a pin keeps.
+    has_pinned_garbage: bool,
 }
 
 impl Scheduler {
@@ -205,7 +207,11 @@ impl Scheduler {
             let pinned = run_ids(pins.iter().filter_map(|pin| pin.list().ok()));
             let piece_bytes = store.piece_bytes(list);
             let needs = Needs { tiers: list, garbage: &estimate.garbage, pinned: &pinned, piece_bytes, room };
-            findings.has_garbage_to_collect |= needs.has_much_garbage() && needs.frozen_tiers() == 0;
+            if needs.has_much_garbage() {
+                let is_pinned = needs.frozen_tiers() > 0;
+                findings.has_pinned_garbage |= is_pinned;
+                findings.has_garbage_to_collect |= !is_pinned;
+            }
             let mut first_free = None;
             for merge in self.merges.iter_mut().filter(|merge| merge.merging.partition == *partition) {
                 let range = merge.merging.range(list);
@@ -246,13 +252,16 @@ impl Scheduler {
 
     /// Tells the writers whether they outrun the merges of garbage. A light load never does, however long a merge takes.
     fn limit_growth(&mut self, findings: &Findings) {
-        if findings.has_garbage_to_collect {
+        if findings.has_garbage_to_collect || findings.has_pinned_garbage {
             let growth_min = GROWTH_PIECES_MIN * self.work.store.piece_bytes_min();
             self.file_bytes_max.get_or_insert(findings.file_bytes + growth_min.max(findings.file_bytes / GROWTH_PARTS));
         } else {
             self.file_bytes_max = None;
         }
-        self.work.space.set_outgrowing_merges(self.file_bytes_max.is_some_and(|max| findings.file_bytes > max));
+        let is_too_large = self.file_bytes_max.is_some_and(|max| findings.file_bytes > max);
+        // Writers do not wait for a pin, because a backup may keep its own for long.
+        self.work.space.set_outgrowing_merges(is_too_large && findings.has_garbage_to_collect);
+        self.work.space.set_pinned_garbage(findings.has_pinned_garbage);
     }
 
     fn begin_smallest(&mut self, due: Vec<Due>) {

@@ -3,7 +3,7 @@
 //! A pin keeps old files. So a node runs one routine scan at a time, and declines pins while a long one runs. Scans that
 //! a move to more shards waits for need no turn. A scan has no timeout. If the store revokes its pin, it is repeated later.
 
-use super::turn::{BUSY_PARTS, IDLE_PARTS, ScanTurn};
+use super::turn::{BUSY_PARTS, HURRIED_PARTS, IDLE_PARTS, ScanTurn};
 use crate::{
     owner::ShardHost,
     replica::integrity::digest::{Digest, DigestScan},
@@ -155,6 +155,7 @@ impl ShardHost {
             rest = match parents {
                 // The rests keep the scans of all parents below one core.
                 Some(parents) => (work * u32::from(parents)).min(REST_MAX),
+                None if self.group().has_pinned_garbage() => turn.rest_after(work, HURRIED_PARTS, Instant::now()),
                 None => turn.rest_after(work, if is_busy { BUSY_PARTS } else { IDLE_PARTS }, Instant::now()),
             };
             if digest.is_some() {

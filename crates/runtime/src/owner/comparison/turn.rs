@@ -9,6 +9,8 @@ use tokio::{sync::MutexGuard, time::Instant};
 pub const BUSY_PARTS: u32 = 20;
 /// The same for a shard that does not change.
 pub const IDLE_PARTS: u32 = 100;
+/// The same while the node's merges wait for a pin. The garbage of overwrites would otherwise pile up.
+pub const HURRIED_PARTS: u32 = 2;
 /// A node that has not scanned for a while does this much work without a rest. So small shards are compared at once.
 const FREE_WORK: Duration = Duration::from_millis(300);
 

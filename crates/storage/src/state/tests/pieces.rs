@@ -341,8 +341,13 @@ fn merge_in_progress_waits_for_a_new_pin() {
     let pinned_bytes = lab.used_bytes();
     lab.settle();
     assert_eq!(lab.used_bytes(), pinned_bytes);
+    lab.put(0..500);
+    lab.settle();
+    let space = lab.scheduler.work.space.clone();
+    assert!(space.has_pinned_garbage() && !space.is_outgrowing_merges());
     drop(pin);
     lab.settle();
+    assert!(!space.has_pinned_garbage());
     assert!(lab.used_bytes() < live_bytes + live_bytes / 16);
     lab.check();
 }
