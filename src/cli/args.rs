@@ -94,7 +94,7 @@ pub(super) enum Command {
     /// Measure running nodes under load
     Bench(Bench),
     /// Inject faults into a cluster under load, and check that it kept its guarantees
-    Chaos(Chaos),
+    Chaos(super::chaos::Chaos),
 }
 
 #[derive(Debug, clap::Args)]
@@ -725,64 +725,6 @@ pub(super) struct Verify {
     /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
-}
-
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Starts nodes on this machine, sends load, injects faults and ends them, waits until the cluster is idle, and
-checks its guarantees. Exit code 0: every checker decided and found no violation. The same seed gives
-the same schedule.
-  quorate chaos                                      kill, pause and partition for one minute
-  quorate chaos --faults all --duration 3m --nodes 5
-  quorate chaos --plan cluster-config/chaos/disks.toml
-Faults: kill kill-owner kill-all pause suspend partition partition-one-way partition-partial loss
-  delay reorder duplicate reset slow-disk full-disk nearly-full-disk failed-fsync torn-write
-  flip-bytes wipe restored-copy clock-jump few-files rolling-restart restart-loop leave
-  new-addresses stranger-at-seed cut-link during-install during-purge during-leave during-join
-  overload (which `all` leaves out)
-  (docs/operate/chaos.md describes each)")]
-pub(super) struct Chaos {
-    /// Number of nodes, 3 to 9 [default: 3]
-    #[arg(long)]
-    pub nodes: Option<u16>,
-    /// How long the load lasts at least [default: 60s]
-    #[arg(long, value_parser = duration)]
-    pub duration: Option<Duration>,
-    /// Kinds of faults, separated by commas, or `all` [default: kill,pause,partition]
-    #[arg(long, value_name = "KIND,…")]
-    pub faults: Option<String>,
-    /// Seed of the fault schedule [default: random]
-    #[arg(long)]
-    pub seed: Option<u64>,
-    /// Clients, each with one request in flight [default: 16]
-    #[arg(long)]
-    pub clients: Option<usize>,
-    /// How network faults are caused
-    #[arg(long, value_enum, default_value = "auto")]
-    pub network: ChaosNetwork,
-    /// The network namespace that this process left for the run's own
-    #[arg(long, hide = true, value_name = "NET")]
-    pub left_network: Option<String>,
-    /// A plan file (TOML); flags override it
-    #[arg(long, value_name = "FILE")]
-    pub plan: Option<PathBuf>,
-    /// The program that the nodes run, such as another build [default: this one]
-    #[arg(long, value_name = "FILE")]
-    pub binary: Option<PathBuf>,
-    /// Directory for report.json, report.html and the history
-    #[arg(long, value_name = "DIR", default_value = "./chaos-report")]
-    pub report: PathBuf,
-}
-
-/// The way in which `quorate chaos` causes network faults.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(super) enum ChaosNetwork {
-    /// A namespace if possible, else the proxy
-    Auto,
-    /// A proxy on loopback, without privileges
-    Proxy,
-    /// A separate network namespace, where nft drops packets; needs unshare, ip and nft, and root or user namespaces
-    Namespace,
 }
 
 pub(super) fn duration(text: &str) -> Result<Duration, String> {

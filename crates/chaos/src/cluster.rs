@@ -213,6 +213,11 @@ fn certs(dir: &Path, arguments: &[&str]) -> io::Result<()> {
     }
 }
 
+/// Encodes a value for the query of a URL.
+fn encoded(value: &str) -> String {
+    value.bytes().map(|byte| format!("%{byte:02X}")).collect()
+}
+
 /// The `data` of an answer that is a list.
 pub fn list(answer: &Value) -> &[Value] {
     answer["data"].as_array().map_or(&[], Vec::as_slice)
@@ -312,6 +317,35 @@ impl Node {
     /// The JSON answer to a GET, if its status is a success.
     pub async fn ask(&self, path: &str) -> Option<Value> {
         self.get(path).await.ok().filter(Response::is_success).map(|answer| answer.json())
+    }
+
+    /// True if the node answers a GET with 404.
+    pub async fn lacks(&self, path: &str) -> bool {
+        self.get(path).await.is_ok_and(|answer| answer.status == 404)
+    }
+
+    /// All entries of a list, whose path has a query. `key` is their field for `starting_after`. A list that the node
+    /// lacks is empty.
+    ///
+    /// # Errors
+    /// A page cannot be read.
+    pub async fn list_all(&self, path: &str, key: &str) -> Result<Vec<Value>, String> {
+        let failed = |why: String| format!("`GET {path}` failed at {}: {why}", self.name);
+        let client = self.client().with_timeout(local::ASK_TIMEOUT);
+        let mut entries = Vec::new();
+        let mut next = path.to_owned();
+        loop {
+            let page = match client.get(&next).await.map_err(|error| failed(error.to_string()))? {
+                answer if answer.is_success() => answer.json(),
+                answer if answer.status == 404 => return Ok(entries),
+                answer => return Err(failed(answer.text().into_owned())),
+            };
+            entries.extend_from_slice(list(&page));
+            match list(&page).last().and_then(|last| last[key].as_str()) {
+                Some(last) if page["has_more"] == true => next = format!("{path}&starting_after={}", encoded(last)),
+                _ => return Ok(entries),
+            }
+        }
     }
 }
 

@@ -20,15 +20,19 @@
 //! | `growth`, `layouts` | the planned moves to more shards, and the sets of shards before and after them |
 //! | `feed` | a consumer that follows the feed of changes through the faults |
 //! | `work` | a light load of tasks, workflows and documents |
+//! | `commands`, `script` | the user's load, worker and check: their options, and their processes |
+//! | `meter`, `backlog` | the writes of the user's load, and the work that is left for the user's worker |
 //! | `final_round` | reads the final state through each node while it owns its shards |
 //! | `run`, `quiet`, `timeline`, `progress`, `report` | the sequence of a run, its live output and its report |
 //!
 //! This crate uses only what any operator has: HTTP, signals, the nodes' logs, disks and network. No production crate
 //! depends on it. Its user documentation is docs/operate/chaos.md.
 
+mod backlog;
 pub mod check;
 mod cluster;
 pub mod combined;
+mod commands;
 mod fault;
 mod faults;
 mod feed;
@@ -38,6 +42,7 @@ pub mod history;
 mod layouts;
 pub mod load;
 pub mod local;
+mod meter;
 pub mod network;
 pub mod overload;
 pub mod plan;
@@ -47,11 +52,13 @@ pub mod report;
 mod run;
 pub mod scenario;
 pub mod schedule;
+mod script;
 pub mod suspended_clock;
 mod timeline;
 pub mod verdict;
 mod work;
 
+pub use commands::Commands;
 pub use fault::{Fault, Kind};
 pub use run::{Error, Extras, Settings, run, run_with};
 

@@ -1,11 +1,15 @@
 //! The options of a run, from the command line, a plan file (TOML) and defaults.
 
 use super::{
+    commands::{KILL_WORKER, WorkerKill},
     fault::{Fault, Ground, Kind, Wish},
     schedule::{self, Event},
 };
 use rand::{SeedableRng as _, rngs::StdRng};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{
+    Deserialize, Serialize,
+    de::{DeserializeOwned, value::StringDeserializer},
+};
 use std::{path::Path, time::Duration};
 
 const NODES: std::ops::RangeInclusive<u16> = 3..=9;
@@ -33,15 +37,25 @@ pub struct Wanted {
     pub fault: Vec<WantedEvent>,
 }
 
-/// A fault in a plan file: its time, duration, kind and the fields of a `Wish`.
+/// A fault of the nodes in a plan file: its time, duration, kind and parameters.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(from = "FaultTable<Kind>")]
 pub struct WantedEvent {
-    #[serde(with = "humantime_serde")]
     pub at: Duration,
-    #[serde(with = "humantime_serde")]
     pub lasts: Duration,
     pub kind: Kind,
+    wish: Wish,
+}
+
+/// A table `[[fault]]`. Its `kind` is a `K`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct FaultTable<K> {
+    #[serde(with = "humantime_serde")]
+    at: Duration,
+    #[serde(with = "humantime_serde")]
+    lasts: Duration,
+    kind: K,
     // Not a flattened `Wish`, because serde would then accept unknown keys.
     node: Option<u16>,
     peer: Option<u16>,
@@ -53,7 +67,21 @@ pub struct WantedEvent {
     times: Option<u16>,
 }
 
-impl WantedEvent {
+/// A table `[[fault]]` of any kind.
+#[derive(Deserialize)]
+#[serde(try_from = "FaultTable<Target>")]
+pub(crate) enum AnyEvent {
+    Nodes(WantedEvent),
+    Worker(WorkerKill),
+}
+
+/// The `kind` in a table `[[fault]]`.
+pub(crate) enum Target {
+    Nodes(Kind),
+    Worker,
+}
+
+impl<K> FaultTable<K> {
     fn wish(&self) -> Wish {
         Wish {
             node: self.node,
@@ -64,6 +92,40 @@ impl WantedEvent {
             offset: self.offset.clone(),
             times: self.times,
         }
+    }
+
+    fn event(&self, kind: Kind) -> WantedEvent {
+        WantedEvent { at: self.at, lasts: self.lasts, kind, wish: self.wish() }
+    }
+}
+
+impl From<FaultTable<Kind>> for WantedEvent {
+    fn from(table: FaultTable<Kind>) -> Self {
+        table.event(table.kind)
+    }
+}
+
+impl TryFrom<FaultTable<Target>> for AnyEvent {
+    type Error = String;
+
+    fn try_from(table: FaultTable<Target>) -> Result<Self, String> {
+        match table.kind {
+            Target::Nodes(kind) => Ok(Self::Nodes(table.event(kind))),
+            Target::Worker if table.wish() == Wish::default() => {
+                Ok(Self::Worker(WorkerKill { at: table.at, lasts: table.lasts }))
+            }
+            Target::Worker => Err(format!("{KILL_WORKER} takes only `at` and `lasts`")),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Target {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        if name == KILL_WORKER {
+            return Ok(Self::Worker);
+        }
+        Kind::deserialize(StringDeserializer::new(name)).map(Self::Nodes)
     }
 }
 
@@ -151,7 +213,7 @@ fn written_out(wanted: &[WantedEvent], ground: Ground, duration: Duration, seed:
     let mut events = Vec::new();
     for (number, wanted) in wanted.iter().enumerate() {
         let here = |error: String| format!("fault {} ({}): {error}", number + 1, wanted.kind);
-        let fault = Fault::draw(wanted.kind, &wanted.wish(), ground, &mut dice).map_err(here)?;
+        let fault = Fault::draw(wanted.kind, &wanted.wish, ground, &mut dice).map_err(here)?;
         let event = Event { at: wanted.at, lasts: wanted.lasts, fault };
         if event.ends() > duration {
             return Err(here(format!("it ends at {:?}, after the run, which takes {duration:?}", event.ends())));
@@ -181,13 +243,16 @@ impl Plan {
 
     /// Describes the plan for people, before the run starts.
     pub fn render(&self) -> String {
+        self.render_with_load(&format!("{} clients", self.clients))
+    }
+
+    pub(crate) fn render_with_load(&self, load: &str) -> String {
         let mut text = format!(
-            "seed {}: {} nodes, {} copies of each of {} shards, {} clients, {:?}\n",
+            "seed {}: {} nodes, {} copies of each of {} shards, {load}, {:?}\n",
             self.seed,
             self.nodes,
             self.ground().replication_factor(),
             self.shards,
-            self.clients,
             self.duration
         );
         for event in &self.events {

@@ -4,6 +4,8 @@
 //! applied its shard's whole log, and no effect waits for delivery except tasks that are not due yet. The checkers
 //! decide if the entities of those tasks have ended. Only these conditions count, not a fixed time; there is a
 //! deadline.
+//!
+//! The user's app may never stop writing. Its replicas only have to apply the entries that the previous poll has seen.
 
 use super::{
     cluster::{Cluster, Node, list},
@@ -18,13 +20,19 @@ use std::{
 /// Number of idle polls in a row. Between two of them an owner may change or a timer may fire.
 const LOOKS: u32 = 5;
 
+/// The highest applied index of each shard.
+type Indexes = BTreeMap<u64, u64>;
+
+/// `may_write` allows writes to go on.
+///
 /// # Errors
 /// The condition that is still not met after that time.
-pub async fn wait(cluster: &Cluster, within: Duration) -> Result<(), String> {
+pub async fn wait(cluster: &Cluster, within: Duration, may_write: bool) -> Result<(), String> {
     let started = Instant::now();
     let mut quiet = 0;
+    let mut seen = may_write.then(Indexes::new);
     loop {
-        match look(cluster).await {
+        match look(cluster, &mut seen).await {
             Ok(()) if quiet + 1 == LOOKS => return Ok(()),
             Ok(()) => quiet += 1,
             Err(why) if started.elapsed() > within => return Err(format!("{within:?} after the last fault: {why}")),
@@ -34,25 +42,36 @@ pub async fn wait(cluster: &Cluster, within: Duration) -> Result<(), String> {
     }
 }
 
+/// `seen` has the indexes of the previous poll, if writes may go on.
+///
 /// # Errors
 /// The first condition that is not met.
-async fn look(cluster: &Cluster) -> Result<(), String> {
+async fn look(cluster: &Cluster, seen: &mut Option<Indexes>) -> Result<(), String> {
     let mut views = Vec::new();
     for node in cluster.nodes() {
         views.push((node.name.as_str(), shards(node).await?));
     }
-    let node = cluster.node(1);
-    let tasks = node.ask("/admin/v1/tasks?limit=100").await.ok_or_else(|| format!("{} lists no tasks", node.name))?;
-    agree(&views, &waiting(&tasks)?)
+    let before = seen.as_mut().map(|seen| std::mem::replace(seen, highest(&views)));
+    let tasks = cluster.node(1).list_all("/admin/v1/tasks?limit=100", "id").await?;
+    agree(&views, &waiting(&tasks)?, before.as_ref())
+}
+
+fn highest(views: &[(&str, Value)]) -> Indexes {
+    let mut highest = Indexes::new();
+    for shard in views.iter().flat_map(|(_, view)| list(view)) {
+        let index = highest.entry(shard["shard"].as_u64().unwrap_or_default()).or_default();
+        *index = shard["applied_index"].as_u64().unwrap_or_default().max(*index);
+    }
+    highest
 }
 
 /// Counts the tasks that are not due yet, by shard.
 ///
 /// # Errors
 /// Some task is due.
-fn waiting(tasks: &Value) -> Result<BTreeMap<u64, u64>, String> {
+fn waiting(tasks: &[Value]) -> Result<BTreeMap<u64, u64>, String> {
     let mut waiting = BTreeMap::new();
-    for task in list(tasks) {
+    for task in tasks {
         let id = task["id"].as_str().unwrap_or_default();
         let state = task["state"].as_str().unwrap_or_default();
         let shard = id.strip_prefix("task_").and_then(|rest| rest.split('_').next()?.parse().ok());
@@ -73,8 +92,8 @@ async fn shards(node: &Node) -> Result<Value, String> {
 }
 
 /// Checks that the nodes name the same owners, that the replicas have applied everything, and that the outboxes
-/// contain only tasks that are not due yet.
-fn agree(views: &[(&str, Value)], waiting: &BTreeMap<u64, u64>) -> Result<(), String> {
+/// contain only tasks that are not due yet. With `enough`, the replicas only need to have applied those entries.
+fn agree(views: &[(&str, Value)], waiting: &BTreeMap<u64, u64>, enough: Option<&Indexes>) -> Result<(), String> {
     let mut known: BTreeMap<u64, (Value, Value)> = BTreeMap::new();
     for (name, view) in views {
         if list(view).len() != list(&views[0].1).len() {
@@ -99,7 +118,11 @@ fn agree(views: &[(&str, Value)], waiting: &BTreeMap<u64, u64>) -> Result<(), St
             if first.0 != owner {
                 return Err(format!("the nodes name different owners of shard {number}"));
             }
-            if first.1 != applied || shard["last_log_index"] != applied {
+            let is_behind = match enough {
+                Some(enough) => applied.as_u64() < enough.get(&number).copied(),
+                None => first.1 != applied || shard["last_log_index"] != applied,
+            };
+            if is_behind {
                 return Err(format!("the replicas of shard {number} have applied different entries"));
             }
         }
@@ -123,7 +146,7 @@ mod tests {
     fn each_thing_that_is_not_quiet_is_named() {
         let fine = || view(json!(1), 9, 9, 0);
         let none = BTreeMap::new();
-        assert_eq!(agree(&[("n1", fine()), ("n2", fine())], &none), Ok(()));
+        assert_eq!(agree(&[("n1", fine()), ("n2", fine())], &none, None), Ok(()));
         let cases = [
             (view(json!(null), 9, 9, 0), "no owner"),
             (view(json!(2), 9, 9, 0), "different owners"),
@@ -132,19 +155,26 @@ mod tests {
             (json!({"data": []}), "different numbers of shards"),
         ];
         for (other, why) in cases {
-            let told = agree(&[("n1", fine()), ("n2", other)], &none).expect_err(why);
+            let told = agree(&[("n1", fine()), ("n2", other)], &none, None).expect_err(why);
             assert!(told.contains(why), "{told}");
         }
     }
 
     #[test]
+    fn app_that_keeps_writing_is_quiet_while_its_replicas_keep_up() {
+        let views = [("n1", view(json!(1), 12, 13, 0)), ("n2", view(json!(1), 10, 12, 0))];
+        assert_eq!(agree(&views, &BTreeMap::new(), Some(&[(3, 10)].into())), Ok(()));
+        assert!(agree(&views, &BTreeMap::new(), Some(&highest(&views))).is_err());
+    }
+
+    #[test]
     fn tasks_may_wait_for_their_time_and_for_nothing_else() {
         let task = |id: &str, state: &str| json!({"id": id, "state": state});
-        let tasks = json!({"data": [task("task_3_7", "scheduled"), task("task_3_9", "retrying")]});
+        let tasks = [task("task_3_7", "scheduled"), task("task_3_9", "retrying")];
         let two = waiting(&tasks).expect("both wait");
         assert_eq!(two, BTreeMap::from([(3, 2)]));
-        assert_eq!(agree(&[("n1", view(json!(1), 9, 9, 2))], &two), Ok(()));
-        assert!(agree(&[("n1", view(json!(1), 9, 9, 3))], &two).is_err());
-        assert!(waiting(&json!({"data": [task("task_3_7", "running")]})).is_err());
+        assert_eq!(agree(&[("n1", view(json!(1), 9, 9, 2))], &two, None), Ok(()));
+        assert!(agree(&[("n1", view(json!(1), 9, 9, 3))], &two, None).is_err());
+        assert!(waiting(&[task("task_3_7", "running")]).is_err());
     }
 }

@@ -1,34 +1,38 @@
 //! The sequence of a run: start, load, faults, recovery, idle cluster, checks.
 
+mod built_in;
 mod combined;
 mod growth;
 mod overloads;
+mod own_load;
+mod scripts;
 
 use super::{
-    check::{self, repairs::Evidence},
+    backlog,
+    check::repairs::Evidence,
     cluster::Cluster,
     combined::{Combination, Phase},
+    commands::{Commands, WorkerKill},
     fault::Kind,
     faults::{self, Moment, Stage, Times, Trouble},
-    feed::Follower,
-    final_round,
     growth::Move,
-    load::{self, Load, Workload},
+    history::History,
+    load::{Sample, Workload},
     local::describe,
     network::{Network, Place, Way},
     overload::Overload,
     plan::Plan,
     progress::{News, Progress},
     quiet,
-    report::{self, FaultRecord, Report, System},
+    report::{self, FaultRecord, Report, System, Totals},
     schedule::Event,
     timeline::{self, Timeline},
     verdict::Verdict,
-    work,
 };
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use quorate_test_gateway::{Gateway, by_card};
+use scripts::Scripts;
 use std::{
     path::PathBuf,
     sync::{Arc, OnceLock},
@@ -44,6 +48,7 @@ use tokio_util::sync::CancellationToken;
 const READY_WITHIN: Duration = Duration::from_secs(90);
 /// Interval at which the processes are checked.
 const WATCH_EVERY: Duration = Duration::from_millis(200);
+const NO_SHOP: &str = "this program has no shop, which the built-in load needs; pass your own with --load COMMAND";
 
 pub struct Settings {
     pub plan: Plan,
@@ -70,6 +75,8 @@ pub struct Extras {
     pub moves: Vec<Move>,
     /// These floods of requests run in order, beside the faults of the plan.
     pub overloads: Vec<Overload>,
+    /// The user's load, worker and check.
+    pub commands: Commands,
 }
 
 /// The reasons why a run ended without a verdict.
@@ -87,7 +94,7 @@ pub enum Error {
 ///
 /// # Errors
 /// The run ended without a verdict. A violation is not an error: it is in the report.
-pub async fn run(settings: Settings) -> Result<(Report, super::history::History), Error> {
+pub async fn run(settings: Settings) -> Result<(Report, History), Error> {
     run_with(settings, Extras::default()).await
 }
 
@@ -95,49 +102,19 @@ pub async fn run(settings: Settings) -> Result<(Report, super::history::History)
 ///
 /// # Errors
 /// The run ended without a verdict. A violation is not an error: it is in the report.
-pub async fn run_with(settings: Settings, extras: Extras) -> Result<(Report, super::history::History), Error> {
+pub async fn run_with(settings: Settings, extras: Extras) -> Result<(Report, History), Error> {
     let run = Arc::new(Run::start(settings, extras).await?);
-    let follower = Follower::start(&run.cluster.urls(), READY_WITHIN).await.map_err(Error::NotStarted)?;
-    let started = Instant::now();
     run.note(format!("network: {}", run.network.about));
-    run.note("the cluster is ready; load begins");
-    let load = load::start(load::Options {
-        urls: run.cluster.urls(),
-        clients: run.settings.plan.clients,
-        workloads: run.settings.workloads.clone(),
-        seed: run.settings.plan.seed,
-        started,
-    });
-    let work = work::Clients::start(&run.cluster.urls(), run.settings.plan.recover_within);
-    let work = work.map_err(Error::Environment)?;
-    let (timeline, moves) = run.clone().under_load(&load, started).await;
-    run.network.restore_all().await.map_err(Error::Environment)?;
-    run.note("all faults have ended; waiting until the cluster is quiet");
-    let (history, work_verdicts) = futures::future::join(load.stop(), work.finish()).await;
-    let consumer = follower.stop().await.map_err(Error::Environment)?;
-    let quiet = quiet::wait(&run.cluster, run.settings.plan.recover_within).await;
-    run.own.lock().heals.expect(
-        quiet.is_ok(),
-        || format!("the cluster is not quiet {}", quiet.err().unwrap_or_default()),
-        Vec::new,
-    );
-    run.note("checking");
-    // 1.5 times the recovery limit: 90 s by default.
-    let quiet_max = run.settings.plan.recover_within.mul_f64(1.5);
-    let seen = check::observe::observe(&history, &run.cluster.urls(), quiet_max).await;
-    // Read the ledger and the feed last: until the cluster is idle, orders still change.
-    let ledger = run.gateway.ledger().clone();
-    let readings = consumer.finish(run.settings.plan.recover_within).await.map_err(Error::Environment)?;
-    let mut verdicts = check::judge(&history, &seen, Some(&ledger));
-    verdicts.push(check::feed::judge(&history, &seen, &readings));
-    verdicts.extend(work_verdicts);
+    let observations = match &run.scripts.load {
+        Some(load) => Box::pin(run.with_own_load(load)).await?,
+        None => Box::pin(run.with_built_in_load()).await?,
+    };
+    let Observations { history, totals, timeline, moves, verdicts: of_load } = observations;
+    // The first violation is the reason that the run gives. A command that has failed often explains the others.
+    let mut verdicts = run.scripts.finish().await;
+    verdicts.extend(run.own_verdicts());
+    verdicts.extend(of_load);
     let mut overloaded = std::mem::take(&mut *run.overloaded.lock());
-    verdicts.extend(run.judge_overloads(&overloaded).await);
-    run.note("reading through each node as the owner of its shards");
-    let turns = final_round::run(&run.cluster, &seen, run.settings.plan.recover_within).await;
-    verdicts.push(check::owned_reads::judge(&seen, &turns));
-    verdicts.push(check::repairs::judge(&run.evidence_of_repairs().await));
-    verdicts.splice(0..0, run.own_verdicts());
     let mut records = run.records.lock().clone();
     let writes = timeline::acknowledged_writes(&history);
     report::measure_gaps(&mut records, &writes);
@@ -154,7 +131,7 @@ pub async fn run_with(settings: Settings, extras: Extras) -> Result<(Report, sup
     let mut report =
         Report::new(run.settings.command.clone(), plan, System::this(), records, timeline.points(), verdicts);
     report.network = run.described_network().await;
-    report.totals.add(&history);
+    report.totals = totals;
     if report.failure().is_some() && run.settings.keep_evidence {
         run.cluster.keep_dir();
         report.evidence = Some(run.cluster.dir().display().to_string());
@@ -168,10 +145,12 @@ struct Run {
     moves: Vec<Move>,
     overloads: Vec<Overload>,
     overloaded: Mutex<overloads::Overloaded>,
+    worker_kills: Vec<WorkerKill>,
+    scripts: Scripts,
     cluster: Cluster,
     network: Network,
-    /// Charges the cards and records the charges.
-    gateway: Gateway,
+    /// Charges the cards of the built-in load, and records the charges.
+    gateway: Option<Gateway>,
     /// One permit for each node that may be down while every shard keeps a majority.
     spare: Semaphore,
     /// Held for writing by a fault that runs alone, and for reading by all others.
@@ -179,6 +158,15 @@ struct Run {
     own: Mutex<Own>,
     records: Mutex<Vec<FaultRecord>>,
     in_force: Mutex<Vec<(u64, String)>>,
+}
+
+/// The results of a run that depend on its kind of load.
+struct Observations {
+    history: History,
+    totals: Totals,
+    timeline: Timeline,
+    moves: Option<growth::Moves>,
+    verdicts: Vec<Verdict>,
 }
 
 /// A fault before it begins.
@@ -221,12 +209,19 @@ impl Own {
 }
 
 impl Run {
-    async fn start(settings: Settings, Extras { combined, binary, moves, overloads }: Extras) -> Result<Self, Error> {
+    async fn start(settings: Settings, extras: Extras) -> Result<Self, Error> {
+        let Extras { combined, binary, moves, overloads, mut commands } = extras;
         let environment = |error: std::io::Error| Error::Environment(error.to_string());
-        let gateway = Gateway::open(by_card).await.map_err(environment)?;
+        let gateway = match commands.load {
+            Some(_) => None,
+            None => Some(Gateway::open(by_card).await.map_err(environment)?),
+        };
         let by_proxy = settings.way.needs_proxies(&settings.plan) || combined.iter().any(|one| one.reset);
         let binary = binary.map_or_else(std::env::current_exe, Ok).map_err(environment)?;
-        let mut node_settings = gateway.settings().to_vec();
+        let mut node_settings = match &gateway {
+            Some(gateway) => gateway.settings().to_vec(),
+            None => vec![own_load::AUDIT_SETTING.to_owned()],
+        };
         if combined.iter().any(|one| one.phase == Phase::Install) {
             node_settings.extend(faults::combined::INSTALL_SETTINGS.map(str::to_owned));
         }
@@ -241,8 +236,9 @@ impl Run {
         for node in cluster.nodes() {
             node.start(&[]).map_err(environment)?;
         }
-        for node in cluster.nodes() {
-            node.ready_within(READY_WITHIN).await.map_err(Error::NotStarted)?;
+        wait_until_ready(&cluster, gateway.is_some()).await?;
+        if !overloads.is_empty() && cluster.node(1).lacks("/v1/documents/chaos-overload").await {
+            return Err(Error::Environment("the fault `overload` writes documents, which this program lacks".into()));
         }
         let spare = Semaphore::new(usize::from(settings.plan.ground().minority()));
         let mut stays_up = Verdict::new("nodes-stay-up");
@@ -260,6 +256,8 @@ impl Run {
             moves,
             overloads,
             overloaded: Mutex::default(),
+            worker_kills: std::mem::take(&mut commands.worker_kills),
+            scripts: Scripts::new(commands, &cluster.urls()),
             cluster,
             network,
             gateway,
@@ -275,7 +273,8 @@ impl Run {
     fn own_verdicts(&self) -> Vec<Verdict> {
         let Own { heals, as_expected, stays_up, hit } = self.own.lock().clone();
         let has_phases = !self.combined.is_empty();
-        let has_timed_faults = !self.settings.plan.events.is_empty() || !self.overloads.is_empty();
+        let has_timed_faults =
+            !self.settings.plan.events.is_empty() || !self.overloads.is_empty() || !self.worker_kills.is_empty();
         let has_faults = has_phases || has_timed_faults || !as_expected.violations.is_empty();
         [Some(heals), has_phases.then_some(hit), has_faults.then_some(as_expected), Some(stays_up)]
             .into_iter()
@@ -283,11 +282,12 @@ impl Run {
             .collect()
     }
 
-    async fn evidence_of_repairs(&self) -> Vec<Evidence> {
+    async fn evidence(&self) -> Vec<Evidence> {
         let mut all = Vec::new();
         for node in self.cluster.nodes() {
             let replicas = node.ask("/admin/v1/replicas").await;
-            all.push(Evidence { node: node.name.clone(), log: node.log_text(), replicas });
+            let violations = node.ask("/admin/v1/violations").await;
+            all.push(Evidence { node: node.name.clone(), log: node.log_text(), replicas, violations });
         }
         all
     }
@@ -309,9 +309,20 @@ impl Run {
         (self.settings.news)(News::Note(text.into()));
     }
 
-    /// Carries out the faults and watches everything else. Ends after the planned time, when the cluster has
-    /// recovered from every fault, and has made its moves.
-    async fn under_load(self: Arc<Self>, load: &Load, started: Instant) -> (Timeline, Option<growth::Moves>) {
+    /// Returns the time from which the times of the run count.
+    fn begin_load(&self) -> Instant {
+        self.note("the cluster is ready; load begins");
+        Instant::now()
+    }
+
+    /// Carries out the faults after `warm_up`, and watches everything else. Ends after the planned time, when the
+    /// cluster has recovered from every fault, and has made its moves.
+    async fn under_load(
+        self: &Arc<Self>,
+        warm_up: BoxFuture<'_, ()>,
+        sample: &(dyn Fn() -> Sample + Sync),
+        started: Instant,
+    ) -> Result<(Timeline, Option<growth::Moves>), Error> {
         let mut watch = JoinSet::new();
         watch.spawn(self.clone().watch_processes());
         let mut timeline = Timeline::default();
@@ -319,30 +330,58 @@ impl Run {
         tick.tick().await;
         let healed = CancellationToken::new();
         let faults = async {
-            // On a slow machine, the faults could otherwise keep the load from ever setting its stock.
-            if self.settings.workloads.iter().any(|one| matches!(one, Workload::Checkout | Workload::HotSku)) {
-                load.until_first_order().await;
-            }
+            warm_up.await;
             let ends = Instant::now() + self.settings.plan.duration;
-            futures::future::join(self.clone().timed_faults(started), self.run_overloads(started)).await;
+            tokio::join!(self.clone().timed_faults(started), self.run_overloads(started), self.kill_workers(started));
             self.combined_faults(started).await;
             healed.cancel();
-            tokio::time::sleep_until(ends.into()).await;
+            self.is_due(ends.into()).await;
         };
         let mut work = Box::pin(futures::future::join(faults, self.grow(started, &healed)));
         let moves = loop {
             tokio::select! {
-                _ = tick.tick() => self.sample(load, started, &mut timeline),
+                _ = tick.tick() => self.record(&sample(), started, &mut timeline),
                 ((), moves) = &mut work => break moves,
             }
         };
         watch.shutdown().await;
-        (timeline, moves)
+        self.network.restore_all().await.map_err(Error::Environment)?;
+        self.note("all faults have ended; waiting until the cluster is quiet");
+        Ok((timeline, moves))
     }
 
-    fn sample(&self, load: &Load, started: Instant, timeline: &mut Timeline) {
-        let (elapsed, sample) = (started.elapsed(), load.sample());
-        let point = timeline.add(elapsed, &sample);
+    /// Waits for a planned time. Returns false at once if one of the user's commands has failed.
+    async fn is_due(&self, at: tokio::time::Instant) -> bool {
+        let failed = &self.scripts.failed;
+        failed.run_until_cancelled(tokio::time::sleep_until(at)).await;
+        !failed.is_cancelled()
+    }
+
+    /// Counts it as a violation if the cluster does not become idle.
+    async fn wait_until_idle(&self) {
+        let idle = self.idle().await;
+        self.own.lock().heals.expect(idle.is_ok(), || idle.err().unwrap_or_default(), Vec::new);
+        self.note("checking");
+    }
+
+    async fn idle(&self) -> Result<(), String> {
+        let within = self.settings.plan.recover_within;
+        let has_worker = self.scripts.worker.is_some();
+        let may_write = has_worker || self.scripts.load.is_some();
+        // The effects that the first round has waited for may bring the worker more work.
+        for _ in 0..if has_worker { 2 } else { 1 } {
+            if has_worker {
+                backlog::wait(&self.cluster, within, || self.scripts.has_worker_failed()).await?;
+            }
+            let quiet = quiet::wait(&self.cluster, within, may_write).await;
+            quiet.map_err(|why| format!("the cluster is not quiet {why}"))?;
+        }
+        Ok(())
+    }
+
+    fn record(&self, sample: &Sample, started: Instant, timeline: &mut Timeline) {
+        let elapsed = started.elapsed();
+        let point = timeline.add(elapsed, sample);
         let progress = Progress {
             elapsed,
             duration: self.settings.plan.duration,
@@ -356,7 +395,7 @@ impl Run {
     }
 
     /// Reports a violation when a node ends without a fault that allows it. Starts the node again, so that the run
-    /// can continue.
+    /// can continue. Also watches the user's commands.
     async fn watch_processes(self: Arc<Self>) {
         loop {
             for node in self.cluster.nodes() {
@@ -374,6 +413,7 @@ impl Run {
                     self.note(format!("{} cannot be started: {error}", node.name));
                 }
             }
+            self.scripts.watch();
             tokio::time::sleep(WATCH_EVERY).await;
         }
     }
@@ -392,7 +432,9 @@ impl Run {
     }
 
     async fn one_fault(self: Arc<Self>, number: u64, event: Event, started: Instant) {
-        tokio::time::sleep(event.at).await;
+        if !self.is_due(tokio::time::Instant::now() + event.at).await {
+            return;
+        }
         let ground = self.settings.plan.ground();
         let away = u32::from(event.fault.away(ground).min(ground.minority()));
         let (_alone, _with_others) = match event.fault.runs_alone() {
@@ -445,6 +487,7 @@ impl Run {
             number,
             lasts,
             recover_within: self.settings.plan.recover_within,
+            has_own_load: self.scripts.load.is_some(),
             times: &times,
             hits: &hits,
             news: &news,
@@ -464,4 +507,18 @@ impl Run {
         let record = FaultRecord::named(name, expectation, at, *times.lock(), started, trouble);
         (outcome, record)
     }
+}
+
+/// Waits until all nodes are ready. A program without the shop does not know the settings of the card gateway.
+async fn wait_until_ready(cluster: &Cluster, needs_shop: bool) -> Result<(), Error> {
+    for node in cluster.nodes() {
+        if let Err(why) = node.ready_within(READY_WITHIN).await {
+            let has_no_shop = needs_shop && why.contains("`gateway") && why.contains("unknown");
+            return Err(Error::NotStarted(if has_no_shop { NO_SHOP.to_owned() } else { why }));
+        }
+    }
+    if needs_shop && cluster.node(1).lacks("/v1/orders").await {
+        return Err(Error::NotStarted(NO_SHOP.to_owned()));
+    }
+    Ok(())
 }

@@ -1,8 +1,8 @@
-//! A plan together with its combined faults, its overloads and its moves to more shards.
+//! A plan together with its combined faults, its overloads, its moves to more shards and the user's commands.
 //!
 //! ```text
 //! the plan's faults, at their times ─▶ the combined faults, one after the other
-//! beside the plan's faults: the overloads, one after the other
+//! beside the plan's faults: the overloads, one after the other, and the kills of the worker
 //! meanwhile: the moves, one after the other
 //! ```
 //!
@@ -10,10 +10,11 @@
 
 use crate::{
     combined::{Combination, Phase, WantedCombination},
+    commands::{self, Commands, KILL_WORKER},
     fault::Kind,
     growth::{self, Move},
     overload::{self, Overload, WantedOverload},
-    plan::{self, Plan, Wanted, WantedEvent},
+    plan::{self, AnyEvent, Plan, Wanted},
     schedule::Event,
 };
 use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
@@ -34,9 +35,11 @@ pub struct Scenario {
     pub moves: Vec<Move>,
     /// They run in this order, beside the plan's faults.
     pub overloads: Vec<Overload>,
+    /// The user's load, worker and check.
+    pub commands: Commands,
 }
 
-/// Like [`Wanted`], with combined faults, overloads and moves.
+/// Like [`Wanted`], with combined faults, overloads, moves and commands.
 #[derive(Debug, Clone, Default, PartialEq)]
 #[non_exhaustive]
 pub struct WantedScenario {
@@ -52,9 +55,22 @@ pub struct WantedScenario {
     draws_overloads: bool,
     /// An explicit list, instead of `draws_overloads`.
     overloads: Vec<WantedOverload>,
+    /// Its kills of the worker are an explicit list, instead of `kills`.
+    commands: Commands,
+    kills: Kills,
 }
 
-/// A plan file: the keys of [`Wanted`], and four more. With a flattened `Wanted`, serde would accept unknown keys.
+/// The place of `kill-worker` in the list of kinds.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+enum Kills {
+    /// The list is the default one, or `all`.
+    #[default]
+    IfWorker,
+    Named,
+    NotNamed,
+}
+
+/// A plan file: the keys of [`Wanted`], and some more. With a flattened `Wanted`, serde would accept unknown keys.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct File {
@@ -66,11 +82,14 @@ struct File {
     faults: Option<Vec<AnyKind>>,
     #[serde(with = "humantime_serde::option")]
     recover_within: Option<Duration>,
-    fault: Vec<WantedEvent>,
+    fault: Vec<AnyEvent>,
     combined: Vec<WantedCombination>,
     shards: Option<u16>,
     grow: Vec<Move>,
     overload: Vec<WantedOverload>,
+    load: Option<String>,
+    worker: Option<String>,
+    check: Option<String>,
 }
 
 /// A name in a list of faults.
@@ -80,6 +99,7 @@ enum AnyKind {
     Timed(Kind),
     Combined(Phase),
     Overload,
+    KillWorker,
 }
 
 impl Scenario {
@@ -91,7 +111,12 @@ impl Scenario {
             .overloads
             .iter()
             .map(|one| format!("  {:>7.1} s  for {:>5.1} s  {one}\n", one.at.as_secs_f64(), one.lasts.as_secs_f64()));
-        self.plan.render() + &overloads.chain(lines).chain(moves).collect::<String>()
+        let kills = self.commands.worker_kills.iter().map(|one| {
+            format!("  {:>7.1} s  for {:>5.1} s  {KILL_WORKER}\n", one.at.as_secs_f64(), one.lasts.as_secs_f64())
+        });
+        let plan =
+            if self.commands.load.is_some() { self.plan.render_with_load("your load") } else { self.plan.render() };
+        plan + &overloads.chain(kills).chain(lines).chain(moves).collect::<String>()
     }
 }
 
@@ -104,18 +129,25 @@ impl WantedScenario {
         plan::read_toml::<File>(path).map(Self::from)
     }
 
-    /// Sets the kinds of faults, from `all` or from names with commas between them. `all` leaves out `overload`.
+    /// Sets the kinds of faults, from `all` or from names with commas between them. `all` leaves out `overload`, and
+    /// has `kill-worker` only if there is a worker.
     ///
     /// # Errors
     /// A name is unknown.
     pub fn with_faults(self, names: &str) -> Result<Self, String> {
         if names == "all" {
             let all = Kind::all().map(AnyKind::Timed).chain(Phase::all().map(AnyKind::Combined));
-            return Ok(self.with_kinds(all.collect()));
+            return Ok(Self { kills: Kills::IfWorker, ..self.with_kinds(all.collect()) });
         }
         let names = names.split(',').map(str::trim).filter(|name| !name.is_empty());
         let kinds = names.map(|name| AnyKind::try_from(name.to_owned())).collect::<Result<_, _>>()?;
         Ok(self.with_kinds(kinds))
+    }
+
+    /// Sets the user's commands.
+    #[must_use]
+    pub fn with_commands(self, commands: Commands) -> Self {
+        Self { commands: commands.or(self.commands), ..self }
     }
 
     /// Fills missing options from `other`.
@@ -128,6 +160,8 @@ impl WantedScenario {
             moves: if self.moves.is_empty() { other.moves } else { self.moves },
             draws_overloads: if self.timed.faults.is_some() { self.draws_overloads } else { other.draws_overloads },
             overloads: if self.overloads.is_empty() { other.overloads } else { self.overloads },
+            commands: self.commands.or(other.commands),
+            kills: if self.timed.faults.is_some() { self.kills } else { other.kills },
             timed: self.timed.or(other.timed),
         }
     }
@@ -137,14 +171,27 @@ impl WantedScenario {
     /// # Errors
     /// One line that names the invalid option and the fix.
     pub fn decide(self, seed: u64) -> Result<Scenario, String> {
-        let Self { mut timed, phases, mut combined, shards, moves, draws_overloads, overloads } = self;
+        let Self { mut timed, phases, mut combined, shards, moves, draws_overloads, overloads, mut commands, kills } =
+            self;
         if !combined.is_empty() && !phases.is_empty() {
             return Err("`faults` names combined faults, and `[[combined]]` is given; leave one of them out".into());
         }
         if draws_overloads && !overloads.is_empty() {
             return Err("`faults` names `overload`, and `[[overload]]` is given; leave one of them out".into());
         }
-        let has_own_tables = !combined.is_empty() || !overloads.is_empty();
+        let has_kill_tables = !commands.worker_kills.is_empty();
+        if has_kill_tables && kills == Kills::Named {
+            return Err(format!("`faults` and a `[[fault]]` both name `{KILL_WORKER}`; leave one of them out"));
+        }
+        let has_own_tables = !combined.is_empty() || !overloads.is_empty() || has_kill_tables;
+        let has_default_faults = !has_own_tables && timed.fault.is_empty();
+        let draws_kills = match kills {
+            Kills::IfWorker => {
+                commands.worker.is_some() && !has_kill_tables && (timed.faults.is_some() || has_default_faults)
+            }
+            Kills::Named => true,
+            Kills::NotNamed => false,
+        };
         if has_own_tables && timed.fault.is_empty() {
             // The default faults are for a run that names none.
             timed.faults.get_or_insert_default();
@@ -160,18 +207,24 @@ impl WantedScenario {
         };
         let combined = (1..).zip(&combined).map(draw).collect::<Result<_, _>>()?;
         let overloads = if draws_overloads { overload::draw(&plan) } else { overload::written_out(&overloads, &plan)? };
-        Ok(Scenario { plan, combined, moves, overloads })
+        if draws_kills {
+            commands.worker_kills = commands::draw_kills(&plan);
+        }
+        let commands = commands.checked(&plan)?;
+        Ok(Scenario { plan, combined, moves, overloads, commands })
     }
 
     fn with_kinds(mut self, kinds: Vec<AnyKind>) -> Self {
         let timed = self.timed.faults.insert(Vec::new());
         self.phases.clear();
         self.draws_overloads = false;
+        self.kills = Kills::NotNamed;
         for kind in kinds {
             match kind {
                 AnyKind::Timed(kind) => timed.push(kind),
                 AnyKind::Combined(phase) => self.phases.push(phase),
                 AnyKind::Overload => self.draws_overloads = true,
+                AnyKind::KillWorker => self.kills = Kills::Named,
             }
         }
         self
@@ -185,11 +238,18 @@ impl From<Wanted> for WantedScenario {
 }
 
 impl From<File> for WantedScenario {
-    fn from(
-        File { nodes, duration, clients, seed, faults, recover_within, fault, combined, shards, grow, overload }: File,
-    ) -> Self {
-        let timed = Wanted { nodes, duration, clients, seed, faults: None, recover_within, fault };
-        let wanted = Self { timed, combined, shards, moves: grow, overloads: overload, ..Self::default() };
+    fn from(file: File) -> Self {
+        let File { nodes, duration, clients, seed, faults, recover_within, load, worker, check, .. } = file;
+        let mut timed = Wanted { nodes, duration, clients, seed, faults: None, recover_within, fault: Vec::new() };
+        let mut commands = Commands { load, worker, check, worker_kills: Vec::new() };
+        for event in file.fault {
+            match event {
+                AnyEvent::Nodes(event) => timed.fault.push(event),
+                AnyEvent::Worker(kill) => commands.worker_kills.push(kill),
+            }
+        }
+        let File { combined, shards, grow: moves, overload: overloads, .. } = file;
+        let wanted = Self { timed, combined, shards, moves, overloads, commands, ..Self::default() };
         match faults {
             Some(kinds) => wanted.with_kinds(kinds),
             None => wanted,
@@ -204,8 +264,10 @@ impl TryFrom<String> for AnyKind {
         match Phase::named(&name) {
             Some(phase) => Ok(Self::Combined(phase)),
             None if name == overload::NAME => Ok(Self::Overload),
+            None if name == KILL_WORKER => Ok(Self::KillWorker),
             None => {
-                let with_others = |known: String| format!("{known}, {}, {}", Phase::names(), overload::NAME);
+                let with_others =
+                    |known: String| format!("{known}, {}, {}, {KILL_WORKER}", Phase::names(), overload::NAME);
                 name.parse().map(Self::Timed).map_err(with_others)
             }
         }

@@ -1,5 +1,6 @@
 //! The result of a checker.
 
+use crate::check::meanings;
 use serde::Serialize;
 
 /// Maximum number of violations that a verdict lists. The last line then says how many more there are.
@@ -14,8 +15,25 @@ pub struct Verdict {
     pub violations: Vec<Violation>,
     /// The reason why the invariant, or a part of it, could not be checked.
     pub skipped: Option<String>,
+    /// The meaning of the invariant in one sentence.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) meaning: Option<&'static str>,
+    /// The user's command that this verdict is about.
+    #[serde(flatten)]
+    pub(crate) command: Option<Box<CommandRecord>>,
     #[serde(skip)]
     unlisted: u64,
+}
+
+/// One of the user's commands, after the run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct CommandRecord {
+    /// `load`, `worker` or `check`.
+    #[serde(skip)]
+    pub name: &'static str,
+    pub command: String,
+    /// Its stdout and stderr. The middle of a long output is left out.
+    pub output: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -29,7 +47,12 @@ impl Verdict {
     /// A verdict without any checks yet.
     #[must_use]
     pub fn new(invariant: &'static str) -> Self {
-        Self { invariant, checked: 0, violations: Vec::new(), skipped: None, unlisted: 0 }
+        let meaning = meanings::of(invariant);
+        Self { invariant, checked: 0, violations: Vec::new(), skipped: None, meaning, command: None, unlisted: 0 }
+    }
+
+    pub(crate) fn with_command(self, command: CommandRecord) -> Self {
+        Self { command: Some(Box::new(command)), ..self }
     }
 
     /// A verdict that was not checked at all, with the reason.

@@ -12,11 +12,13 @@
 //! `quorate chaos`, the simulation and the tests with real processes all use these checks.
 
 mod acknowledged;
+pub(crate) mod app;
 mod charges;
 pub(crate) mod feed;
 pub(crate) mod flood;
 pub mod idempotency;
 pub mod linearizable;
+pub(crate) mod meanings;
 mod memory;
 mod money;
 pub mod observe;
@@ -76,4 +78,9 @@ pub fn judge(history: &History, seen: &Observed, ledger: Option<&Ledger>) -> Vec
         owners::judge(history),
         memory::judge(history),
     ]
+}
+
+/// The verdicts that need only the samples of the nodes and their hashes, and no recorded requests.
+pub(crate) fn judge_nodes(history: &History, seen: &Observed) -> [Verdict; 3] {
+    [replicas::judge(seen), owners::judge_claims(history), memory::judge(history)]
 }

@@ -32,6 +32,14 @@ pub fn judge(history: &History) -> Verdict {
     verdict
 }
 
+/// Checks only the shards that the nodes say they own. The user's load has no recorded receipts.
+#[must_use]
+pub fn judge_claims(history: &History) -> Verdict {
+    let mut verdict = Verdict::new(INVARIANT);
+    check_claims(&mut verdict, history);
+    verdict
+}
+
 fn check_receipts(verdict: &mut Verdict, history: &History) {
     let mut entries: Entries<'_> = BTreeMap::new();
     for operation in &history.operations {

@@ -18,12 +18,14 @@ pub struct Evidence {
     pub log: String,
     /// Its answer to `GET /admin/v1/replicas`, if it gave one.
     pub replicas: Option<Value>,
+    /// The same for `GET /admin/v1/violations`.
+    pub violations: Option<Value>,
 }
 
 #[must_use]
 pub fn judge(nodes: &[Evidence]) -> Verdict {
     let mut verdict = Verdict::new(INVARIANT);
-    for Evidence { node, log, replicas } in nodes {
+    for Evidence { node, log, replicas, .. } in nodes {
         for replica in replicas.iter().flat_map(list).filter(|replica| replica["node"] == *node) {
             let (shard, is_sound) = (&replica["shard"], replica["state"] == "sound");
             let state = if is_sound { "refilled" } else { replica["state"].as_str().unwrap_or("unknown") };
@@ -48,7 +50,12 @@ mod tests {
 
     fn judged(state: &str, last_refill: Value, log: &str) -> Verdict {
         let replica = json!({"shard": 3, "node": "n1", "state": state, "last_refill": last_refill});
-        judge(&[Evidence { node: "n1".into(), log: log.into(), replicas: Some(json!({"data": [replica]})) }])
+        judge(&[Evidence {
+            node: "n1".into(),
+            log: log.into(),
+            replicas: Some(json!({"data": [replica]})),
+            violations: None,
+        }])
     }
 
     #[test]
@@ -77,7 +84,7 @@ mod tests {
 
     #[test]
     fn node_without_the_list_leaves_the_verdict_undecided() {
-        let verdict = judge(&[Evidence { node: "n1".into(), log: String::new(), replicas: None }]);
+        let verdict = judge(&[Evidence { node: "n1".into(), log: String::new(), replicas: None, violations: None }]);
         assert!(verdict.is_undecided() && verdict.skipped.is_some_and(|why| why.ends_with("from n1")));
     }
 }

@@ -1,18 +1,19 @@
 //! One cut link between two nodes that both reach all others.
 
-use super::{Stage, Trouble};
+use super::{Stage, Trouble, filler};
 use crate::{
     cluster::Node,
     local::ASK_TIMEOUT,
     network::{Change, Condition},
 };
 use hyper::Method;
+use quorate_client::node::{Error, Response};
 use std::time::Duration;
 
 /// The time after which no request may fail.
 const RELAYS_AFTER: Duration = Duration::from_secs(5);
-/// Documents that each end writes and reads: one for each shard, on average.
-const DOCUMENTS: u32 = 16;
+/// Entities that each end writes to: one for each shard, on average.
+const ENTITIES: usize = 16;
 
 /// Cuts the link in both directions for at least [`RELAYS_AFTER`], and then checks both ends.
 pub async fn cut(stage: &Stage<'_>, node: u16, peer: u16) -> Result<(), Trouble> {
@@ -22,7 +23,7 @@ pub async fn cut(stage: &Stage<'_>, node: u16, peer: u16) -> Result<(), Trouble>
     let (node, peer) = (stage.cluster.node(node), stage.cluster.node(peer));
     let check = async {
         tokio::time::sleep(RELAYS_AFTER).await;
-        tokio::try_join!(answers_all(node), answers_all(peer))?;
+        tokio::try_join!(answers_all(stage, node), answers_all(stage, peer))?;
         stage.until(|| names_the_link(node, peer)).await
     };
     let (checked, ()) = tokio::join!(check, stage.last());
@@ -31,20 +32,28 @@ pub async fn cut(stage: &Stage<'_>, node: u16, peer: u16) -> Result<(), Trouble>
     checked.map_err(Trouble::Unexpected)
 }
 
-async fn answers_all(node: &Node) -> Result<(), String> {
+async fn answers_all(stage: &Stage<'_>, node: &Node) -> Result<(), String> {
     let client = node.client().with_timeout(ASK_TIMEOUT);
-    for number in 0..DOCUMENTS {
+    for number in 0..ENTITIES {
+        if stage.has_own_load {
+            succeeded(node, "a write", filler::write(&client, number).await)?;
+            continue;
+        }
         let path = format!("/v1/documents/chaos-cut-link/{}-{number}", node.name);
         for (method, body) in [(Method::PUT, Some("{}".to_owned())), (Method::GET, None)] {
-            let why = match client.send(method.clone(), &path, &[], body).await {
-                Ok(answer) if answer.is_success() => continue,
-                Ok(answer) => answer.text().into_owned(),
-                Err(error) => error.to_string(),
-            };
-            return Err(format!("{method} {path} failed at {}: {why}", node.name));
+            succeeded(node, &format!("{method} {path}"), client.send(method, &path, &[], body).await)?;
         }
     }
     Ok(())
+}
+
+fn succeeded(node: &Node, request: &str, response: Result<Response, Error>) -> Result<(), String> {
+    let why = match response {
+        Ok(response) if response.is_success() => return Ok(()),
+        Ok(response) => response.text().into_owned(),
+        Err(error) => error.to_string(),
+    };
+    Err(format!("{request} failed at {}: {why}", node.name))
 }
 
 async fn names_the_link(node: &Node, peer: &Node) -> Result<(), String> {

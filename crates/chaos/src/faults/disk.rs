@@ -1,6 +1,6 @@
 //! Faults that a node causes in itself, through `POST /admin/v1/faults`.
 
-use super::{Stage, Trouble};
+use super::{Stage, Trouble, filler};
 use crate::{
     cluster::Node,
     local::{ASK_TIMEOUT, POLL, describe},
@@ -84,7 +84,7 @@ pub async fn fatal(stage: &Stage<'_>, node: u16, fault: &str) -> Result<(), Trou
     let node = stage.take(node).await;
     switch_on(stage, &node, json!({"fault": fault})).await?;
     stage.begun();
-    let ended = node.ended_within(ENDS_WITHIN).await;
+    let ended = filler::during(stage, &node, node.ended_within(ENDS_WITHIN)).await;
     let status = ended.map_err(|still| Trouble::Unexpected(format!("{still}, although its disk has failed")))?;
     if status.code() != Some(1) {
         let how = describe(status);

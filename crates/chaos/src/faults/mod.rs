@@ -13,6 +13,7 @@ mod cut_link;
 mod directory;
 mod disk;
 mod files;
+mod filler;
 pub mod flood;
 mod journal;
 mod members;
@@ -39,6 +40,8 @@ pub struct Stage<'a> {
     pub number: u64,
     pub lasts: Duration,
     pub recover_within: Duration,
+    /// The load is the user's, so it may write little, and the nodes may have no documents.
+    pub has_own_load: bool,
     pub times: &'a Mutex<Times>,
     /// A description of the hits, once a combined fault has hit its phase.
     pub hits: &'a OnceLock<String>,

@@ -76,6 +76,14 @@ pub fn start(options: Options) -> Load {
     load
 }
 
+/// Takes samples of the nodes, and sends no other requests.
+pub(crate) fn watch(urls: Vec<String>, started: Instant) -> Load {
+    let clients = Clients::new(urls, Arc::new(Http), 0, Recorder::new(started), RETRY_MAX);
+    let mut running = JoinSet::new();
+    running.spawn(watch::run(clients.clone()));
+    Load { clients, running }
+}
+
 /// Like [`start`], through any transport. It takes no samples of the nodes, and the caller bounds the history by
 /// stopping the load.
 ///

@@ -13,7 +13,7 @@ const STYLE: &str = "
 body { font: 15px/1.5 system-ui, sans-serif; max-width: 60rem; margin: 2rem auto; padding: 0 1rem }
 h1 small, h3 small { font-weight: normal; opacity: .7 }
 table { border-collapse: collapse; width: 100% } td, th { text-align: left; vertical-align: top; padding: .3rem .6rem; border-bottom: 1px solid var(--line) }
-pre { padding: .6rem; border: 1px solid var(--line); overflow-x: auto } .passed, .good { color: var(--good) } .violated, .bad { color: var(--bad) }
+pre { padding: .6rem; border: 1px solid var(--line); overflow: auto; max-height: 24rem; white-space: pre-wrap; overflow-wrap: anywhere } td { overflow-wrap: break-word } .passed, .good { color: var(--good) } .violated, .bad { color: var(--bad) }
 .inconclusive { color: var(--third) }
 svg { width: 100%; height: auto; font: 11px system-ui, sans-serif } svg text { fill: currentColor; opacity: .7 } .grid { stroke: var(--line) }
 polyline { fill: none; stroke-width: 1.5 } polyline.first { stroke: var(--first) } polyline.second { stroke: var(--second) } polyline.third { stroke: var(--third) }
@@ -23,14 +23,16 @@ rect.fault { fill: #cf222e33 } rect.recovery { fill: #d4a72c33 }
 
 pub fn render(report: &Report) -> String {
     let plan = &report.plan;
+    let load = if report.has_own_load() { "your load".to_owned() } else { format!("{} clients", plan.clients) };
     let mut page = format!(
         "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width\">\n\
-         <title>quorate chaos: {0}, seed {1}</title><style>{STYLE}</style></head><body>\n\
-         <h1>quorate chaos: <span class=\"{0}\">{0}</span> <small>seed {1}, {2} nodes, {3:?}, {4} clients</small></h1>\n",
-        report.verdict, plan.seed, plan.nodes, plan.duration, plan.clients
+         <title>Chaos run: {0}, seed {1}</title><style>{STYLE}</style></head><body>\n\
+         <h1>Chaos run: <span class=\"{0}\">{0}</span> <small>seed {1}, {2} nodes, {3:?}, {load}</small></h1>\n",
+        report.verdict, plan.seed, plan.nodes, plan.duration
     );
     let _ = writeln!(page, "<p>The same again:</p><pre>{}</pre>", escape(&report.command));
     verdicts(&mut page, report);
+    commands(&mut page, report);
     charts(&mut page, report);
     faults(&mut page, report);
     facts(&mut page, report);
@@ -39,7 +41,7 @@ pub fn render(report: &Report) -> String {
 }
 
 fn verdicts(page: &mut String, report: &Report) {
-    page.push_str("<h2>Verdicts</h2>\n<table><tr><th></th><th>invariant</th><th>judged</th></tr>\n");
+    page.push_str("<h2>Verdicts</h2>\n<table><tr><th></th><th>check, and when it passes</th><th>result</th></tr>\n");
     for verdict in &report.verdicts {
         let (sign, what) = mark(verdict);
         let class = match (verdict.is_undecided(), verdict.holds()) {
@@ -49,8 +51,9 @@ fn verdicts(page: &mut String, report: &Report) {
         };
         let _ = write!(
             page,
-            "<tr><td class=\"{class}\">{sign}</td><td>{}</td><td>{}",
+            "<tr><td class=\"{class}\">{sign}</td><td>{}<br><small>{}</small></td><td>{}",
             escape(verdict.invariant),
+            escape(verdict.meaning.unwrap_or_default()),
             escape(&what)
         );
         for violation in &verdict.violations {
@@ -62,6 +65,17 @@ fn verdicts(page: &mut String, report: &Report) {
         page.push_str("</td></tr>\n");
     }
     page.push_str("</table>\n");
+}
+
+fn commands(page: &mut String, report: &Report) {
+    for command in report.verdicts.iter().filter_map(|verdict| verdict.command.as_ref()) {
+        let _ = writeln!(page, "<h2>Your {}</h2>\n<p><code>{}</code></p>", command.name, escape(&command.command));
+        if command.output.trim().is_empty() {
+            page.push_str("<p>It has printed nothing.</p>\n");
+        } else {
+            let _ = writeln!(page, "<pre>{}</pre>", escape(&command.output));
+        }
+    }
 }
 
 fn charts(page: &mut String, report: &Report) {
@@ -80,14 +94,15 @@ fn charts(page: &mut String, report: &Report) {
     let latency = [series("p50", "first", |point| point.p50_ms), series("p99", "second", |point| point.p99_ms)];
     page.push_str("<h2>Timeline</h2>\n<p>Red: a fault is active. Yellow: it has ended, and the cluster recovers. Point at a fault to see its name.</p>\n");
     page.push_str(&chart::draw("Throughput", "per second", ends, &throughput, &report.faults));
-    page.push_str(&chart::draw("Latency", "ms", ends, &latency, &report.faults));
+    if !report.has_own_load() {
+        page.push_str(&chart::draw("Latency", "ms", ends, &latency, &report.faults));
+    }
 }
 
 fn faults(page: &mut String, report: &Report) {
-    page.push_str(
-        "<h2>Faults</h2>\n<table><tr><th>begun</th><th>healed</th><th>gone</th><th>fault</th>\
-         <th>longest time without an acknowledged write</th></tr>\n",
-    );
+    let has_gaps = !report.has_own_load();
+    page.push_str("<h2>Faults</h2>\n<table><tr><th>begun</th><th>healed</th><th>gone</th><th>fault</th>");
+    page.push_str(if has_gaps { "<th>longest time without an acknowledged write</th></tr>\n" } else { "</tr>\n" });
     for fault in &report.faults {
         let at = |time: Option<f64>| time.map_or_else(|| "–".into(), |time| format!("{time:.1} s"));
         let gap = fault.longest_gap_ms.map_or_else(|| "–".into(), |gap| format!("{gap} ms"));
@@ -103,7 +118,10 @@ fn faults(page: &mut String, report: &Report) {
         if let Some(trouble) = &fault.trouble {
             let _ = write!(page, "<br><span class=\"bad\">{}</span>", escape(trouble));
         }
-        let _ = writeln!(page, "</td><td>{gap}</td></tr>");
+        if has_gaps {
+            let _ = write!(page, "</td><td>{gap}");
+        }
+        page.push_str("</td></tr>\n");
     }
     page.push_str("</table>\n");
 }
@@ -123,7 +141,7 @@ fn facts(page: &mut String, report: &Report) {
                 totals.unknown
             ),
         ),
-        ("quorate", report.version.to_owned()),
+        ("version of Quorate", report.version.to_owned()),
         (
             "machine",
             format!(

@@ -4,6 +4,7 @@ mod chart;
 mod html;
 
 use super::{
+    check::app::LOAD_WRITES,
     faults::Times,
     history::{History, Outcome},
     plan::Plan,
@@ -20,6 +21,9 @@ use std::{
 
 /// Time after recovery in which an outage still counts as an effect of the fault.
 const AFTERMATH: Duration = Duration::from_secs(5);
+/// The terminal shows this many lines of a command's output, and this many characters of each.
+const LINES_SHOWN_MAX: usize = 20;
+const LINE_CHARS_MAX: usize = 400;
 
 #[derive(Debug, Clone, Serialize)]
 pub struct Report {
@@ -234,12 +238,19 @@ impl Report {
         for fault in &self.faults {
             let at = fault.begun_s.map_or_else(|| "   not done".into(), |at| format!("{at:>9.1} s"));
             let gap = fault.longest_gap_ms.map_or_else(String::new, |gap| format!("longest gap {gap} ms"));
-            text.push_str(&format!("  {at}  {:<36} {gap}\n", fault.name));
+            text.push_str(format!("  {at}  {:<36} {gap}", fault.name).trim_end());
+            text.push('\n');
         }
+        text.extend(self.verdicts.iter().filter_map(render_output));
         text.push('\n');
         for verdict in &self.verdicts {
             let (mark, what) = mark(verdict);
             text.push_str(&format!("  {mark} {:<28} {what}\n", verdict.invariant));
+            if let Some(meaning) = verdict.meaning
+                && (self.has_own_load() || !verdict.holds())
+            {
+                text.push_str(&format!("      Passes if: {meaning}\n"));
+            }
             for violation in &verdict.violations {
                 text.push_str(&format!("      {}\n", violation.detail));
             }
@@ -252,6 +263,24 @@ impl Report {
         ));
         text
     }
+
+    /// True if the load was the user's. The run knows no times of its requests.
+    fn has_own_load(&self) -> bool {
+        self.verdicts.iter().any(|verdict| verdict.invariant == LOAD_WRITES)
+    }
+}
+
+/// The last lines of a command's output, for the terminal.
+fn render_output(verdict: &Verdict) -> Option<String> {
+    let command = verdict.command.as_ref().filter(|command| !command.output.trim().is_empty())?;
+    let lines: Vec<&str> = command.output.trim_end().lines().collect();
+    let left_out = lines.len().saturating_sub(LINES_SHOWN_MAX);
+    let part = if left_out > 0 { "the end of the output" } else { "the output" };
+    let mut text = format!("\n  {part} of the {}:\n", command.name);
+    for line in &lines[left_out..] {
+        text.push_str(&format!("  | {}\n", line.chars().take(LINE_CHARS_MAX).collect::<String>()));
+    }
+    Some(text)
 }
 
 /// A symbol and a sentence for a verdict.

@@ -20,7 +20,9 @@ impl Run {
         let events = &self.settings.plan.events;
         let at = events.iter().map(Event::ends).max().unwrap_or(FIRST_AT);
         for (number, combination) in (events.len() as u64 + 1..).zip(&self.combined) {
-            tokio::time::sleep_until((started + at).into()).await;
+            if !self.is_due((started + at).into()).await {
+                return;
+            }
             let mut combination = combination.clone();
             for attempt in 1..=ATTEMPTS_MAX {
                 let outcome = self.attempt(number, combination.clone(), at, started).await;

@@ -38,7 +38,9 @@ impl Run {
         let within = self.settings.plan.recover_within + ATTEMPT_PAUSE_MAX;
         let mut moves = Moves { verdict: Verdict::new(INVARIANT), records: Vec::new() };
         for planned in &self.moves {
-            tokio::time::sleep_until((started + planned.at).into()).await;
+            if !self.is_due((started + planned.at).into()).await {
+                break;
+            }
             let mut course = Course::default();
             let deadline = async {
                 healed.cancelled().await;

@@ -32,19 +32,22 @@ impl Run {
         let now = tokio::time::Instant::now();
         let first_number = (self.settings.plan.events.len() + self.combined.len()) as u64 + 1;
         for (number, overload) in (first_number..).zip(&self.overloads) {
-            tokio::time::sleep_until(now + overload.at).await;
+            if !self.is_due(now + overload.at).await {
+                return;
+            }
             let _with_others = self.alone.read().await;
             self.one_overload(number, *overload, started).await;
         }
     }
 
     /// Reads the documents of each flood. Returns `None` if the run has no overload.
-    pub(super) async fn judge_overloads(&self, overloaded: &Overloaded) -> Option<Verdict> {
+    pub(super) async fn judge_overloads(&self) -> Option<Verdict> {
         if self.overloads.is_empty() {
             return None;
         }
         let mut verdict = Verdict::new(INVARIANT);
-        for flood in &overloaded.floods {
+        let floods = std::mem::take(&mut self.overloaded.lock().floods);
+        for flood in floods {
             match self.stored_ids(&flood.collection).await {
                 Ok(stored) => flood.judge(&stored, &mut verdict),
                 Err(reason) => verdict.violated(format!("{} cannot be read: {reason}", flood.collection), Vec::new()),

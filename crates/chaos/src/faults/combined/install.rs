@@ -2,7 +2,7 @@
 
 use crate::{
     cluster::{Node, list},
-    faults::{Stage, Trouble, disk::slow_down, network},
+    faults::{Stage, Trouble, disk::slow_down, filler, network},
     layouts::SHARDS_MAX,
 };
 use std::{collections::BTreeMap, time::Duration};
@@ -29,7 +29,8 @@ pub struct Watch {
 /// Cuts the node off until it needs snapshots. Returns the number of the slow disk.
 pub async fn cause(stage: &Stage<'_>, node: &Node, delay: Duration) -> Result<(Watch, u64), Trouble> {
     network::cut_off(stage, node.number).await?;
-    let ends = stage.until(|| ends_if_behind(stage, node)).await.map_err(Trouble::Missed)?;
+    let ends =
+        filler::during(stage, node, stage.until(|| ends_if_behind(stage, node))).await.map_err(Trouble::Missed)?;
     tokio::time::sleep(CHECKPOINTS_TAKE).await;
     let watch = Watch { log_offset: node.log_length(), ends };
     let slow_disk = slow_down(node, delay).await?;

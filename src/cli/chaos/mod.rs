@@ -1,13 +1,17 @@
 //! `quorate chaos`: runs a cluster under load, injects faults, and writes a report with the verdicts.
 
-use super::{Failure, args, output, signals::Signals};
+mod args;
+
+pub(super) use args::Chaos;
+
+use super::{Failure, output, signals::Signals};
 use quorate_chaos as chaos;
 use quorate_chaos::{
-    Error, Extras, Settings,
+    Commands, Error, Extras, Settings,
     history::History,
     load::Workload,
     network::{Entrance, Namespace, Way},
-    plan::{Plan, Wanted},
+    plan::Wanted,
     progress::News,
     report::Report,
     scenario::{Scenario, WantedScenario},
@@ -38,15 +42,19 @@ pub(super) fn begin(args: &args::Chaos) -> Result<Begun, Failure> {
     if let Some(binary) = args.binary.as_ref().filter(|binary| !binary.is_file()) {
         return Err(Failure::usage(format!("--binary {}: there is no such file", binary.display())));
     }
-    Ok(Begun { scenario, way: way(args)? })
+    let way = way(args, &scenario.commands)?;
+    Ok(Begun { scenario, way })
 }
 
-fn way(args: &args::Chaos) -> Result<Way, Failure> {
+fn way(args: &args::Chaos, commands: &Commands) -> Result<Way, Failure> {
     if let Some(left) = &args.left_network {
         return Namespace::furnish(left).map(Way::Namespace).map_err(Failure::operation);
     }
     if args.network == args::ChaosNetwork::Proxy {
         return Ok(Way::Proxy { why: "as asked for".into() });
+    }
+    if args.network == args::ChaosNetwork::Auto && *commands != Commands::default() {
+        return Ok(Way::Proxy { why: "so that your commands can reach other services".into() });
     }
     let why = match Entrance::check() {
         // Returns only if it failed.
@@ -65,20 +73,16 @@ pub(super) async fn run(args: args::Chaos, begun: Begun) -> Result<(), Failure> 
     let mut signals = Signals::listen()?;
     let Begun { scenario, way } = begun;
     output::answer(&scenario.render())?;
-    let Scenario { plan, combined, moves, overloads, .. } = scenario;
+    let command = command(&args, &scenario, &way);
+    let Scenario { plan, combined, moves, overloads, commands, .. } = scenario;
     let mut extras = Extras::default();
     extras.moves = moves;
     extras.overloads = overloads;
+    extras.commands = commands;
     // A bare file name would be searched in `PATH`.
     (extras.combined, extras.binary) = (combined, args.binary.as_ref().map(|binary| Path::new(".").join(binary)));
-    let settings = Settings {
-        command: command(&args, &plan, &way),
-        plan,
-        way,
-        workloads: Workload::ALL.to_vec(),
-        keep_evidence: true,
-        news: teller(),
-    };
+    let settings =
+        Settings { command, plan, way, workloads: Workload::ALL.to_vec(), keep_evidence: true, news: teller() };
     let ended = tokio::select! {
         ended = Box::pin(chaos::run_with(settings, extras)) => ended,
         // The run is dropped here, and its processes end with it.
@@ -106,28 +110,49 @@ fn scenario(args: &args::Chaos) -> Result<Scenario, Failure> {
     if let Some(names) = &args.faults {
         flags = flags.with_faults(names).map_err(|error| Failure::usage(format!("--faults: {error}")))?;
     }
+    let mut commands = Commands::default();
+    commands.load = args.load.clone();
+    commands.worker = args.worker.clone();
+    commands.check = args.check.clone();
     // A small seed is easy to pass on.
-    flags.or(file).decide(rand::rng().random_range(1..1_000_000)).map_err(Failure::usage)
+    flags.with_commands(commands).or(file).decide(rand::rng().random_range(1..1_000_000)).map_err(Failure::usage)
 }
 
 /// The command that repeats this schedule.
-fn command(args: &args::Chaos, plan: &Plan, way: &Way) -> String {
+fn command(args: &args::Chaos, scenario: &Scenario, way: &Way) -> String {
+    let plan = &scenario.plan;
     let mut words = vec!["quorate chaos".to_owned(), format!("--nodes {}", plan.nodes)];
     words.push(format!("--duration {}ms", plan.duration.as_millis()).replace("000ms", "s"));
     if let Some(file) = &args.plan {
-        words.push(format!("--plan {}", file.display()));
+        words.push(format!("--plan {}", quoted(&file.to_string_lossy())));
     }
     if let Some(faults) = &args.faults {
-        words.push(format!("--faults {faults}"));
+        words.push(format!("--faults {}", quoted(faults)));
     }
     if let Some(binary) = &args.binary {
-        words.push(format!("--binary {}", binary.display()));
+        words.push(format!("--binary {}", quoted(&binary.to_string_lossy())));
     }
-    words.push(format!("--clients {} --seed {} --network {}", plan.clients, plan.seed, way.name()));
+    for (flag, command) in [("--load", &args.load), ("--worker", &args.worker), ("--check", &args.check)] {
+        if let Some(command) = command {
+            words.push(format!("{flag} {}", quoted(command)));
+        }
+    }
+    if scenario.commands.load.is_none() {
+        words.push(format!("--clients {}", plan.clients));
+    }
+    words.push(format!("--seed {} --network {}", plan.seed, way.name()));
     if let Ok(engine) = std::env::var(chaos::STATE_ENGINE_VARIABLE) {
         words.insert(0, format!("{}={engine}", chaos::STATE_ENGINE_VARIABLE));
     }
     words.join(" ")
+}
+
+/// Quotes a word for a shell, unless it needs no quotes.
+fn quoted(word: &str) -> String {
+    if !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "/.,_-".contains(c)) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 /// Prints the events of the run. On a terminal, the progress is one line that is redrawn; elsewhere, plain lines.

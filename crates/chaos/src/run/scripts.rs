@@ -1,0 +1,143 @@
+//! Starts, watches and stops the user's commands, and runs the fault `kill-worker` beside the other faults.
+
+use super::{Planned, Run};
+use crate::{
+    commands::{Commands, KILL_WORKER, WorkerKill},
+    faults::{Stage, Trouble},
+    script::{self, Script},
+    verdict::Verdict,
+};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio_util::sync::CancellationToken;
+
+const EXPECTATION: &str = "the worker starts again, and repeats the work that it had not finished";
+/// Time for the worker to end after the check. Then it is killed.
+const WORKER_ENDS_WITHIN: Duration = Duration::from_secs(5);
+const MORE_TIME: &str = "`recover_within` in a plan sets this limit";
+
+/// The user's commands in one run.
+pub(super) struct Scripts {
+    pub load: Option<Script>,
+    pub worker: Option<Arc<Script>>,
+    check: Option<Script>,
+    /// Cancelled when the load or the worker has failed. No further fault begins then.
+    pub failed: CancellationToken,
+}
+
+impl Scripts {
+    pub fn new(commands: Commands, urls: &[String]) -> Self {
+        let script = |role, command: Option<String>| command.map(|command| Script::new(role, command, urls));
+        Self {
+            load: script(script::LOAD, commands.load),
+            worker: script(script::WORKER, commands.worker).map(Arc::new),
+            check: script(script::CHECK, commands.check),
+            failed: CancellationToken::new(),
+        }
+    }
+
+    pub fn start_worker(&self) {
+        if let Some(worker) = &self.worker {
+            worker.start();
+        }
+    }
+
+    /// Notices a load that has failed, and a worker that has ended. Call it only before the load gets SIGTERM.
+    pub fn watch(&self) {
+        if let Some(load) = &self.load
+            && let Some(status) = load.status()
+            && !status.success()
+        {
+            load.fail_with(status);
+        }
+        if self.has_worker_failed() || self.load.as_ref().is_some_and(Script::has_failed) {
+            self.failed.cancel();
+        }
+    }
+
+    /// Notices a worker that has ended by itself.
+    pub fn has_worker_failed(&self) -> bool {
+        self.worker.as_deref().is_some_and(has_ended)
+    }
+
+    /// Stops the worker, and returns the verdict on each command.
+    pub async fn finish(&self) -> Vec<Verdict> {
+        if let Some(worker) = &self.worker
+            && !has_ended(worker)
+        {
+            worker.terminate();
+            worker.wait(WORKER_ENDS_WITHIN, Script::is_gone).await;
+        }
+        [self.load.as_ref(), self.worker.as_deref(), self.check.as_ref()]
+            .into_iter()
+            .flatten()
+            .map(Script::finish)
+            .collect()
+    }
+}
+
+impl Run {
+    /// Sends SIGTERM to the load, and waits until all its processes have ended.
+    pub(super) async fn stop_load(&self, load: &Script) {
+        self.scripts.watch();
+        load.terminate();
+        let within = self.settings.plan.recover_within;
+        if !load.wait(within, Script::is_gone).await {
+            load.fail(&format!("hangs: it was still running {within:?} after SIGTERM; {MORE_TIME}"));
+        } else if let Some(status) = load.status()
+            && !status.success()
+            && !script::is_terminated(status)
+        {
+            load.fail_with(status);
+        }
+    }
+
+    /// Runs the check, if there is one.
+    pub(super) async fn run_check(&self) {
+        let Some(check) = &self.scripts.check else { return };
+        self.note("running your check");
+        check.start();
+        let within = self.settings.plan.recover_within;
+        check.wait(within, |check| check.status().is_some() || check.has_failed()).await;
+        match check.status() {
+            Some(status) if status.success() => check.kill(),
+            Some(status) => check.fail_with(status),
+            None => check.fail(&format!("hangs: it was still running after {within:?}; {MORE_TIME}")),
+        }
+    }
+
+    /// Runs each kill at its time from now.
+    pub(super) async fn kill_workers(&self, started: Instant) {
+        let Some(worker) = &self.scripts.worker else { return };
+        let now = tokio::time::Instant::now();
+        let first_number = (self.settings.plan.events.len() + self.combined.len() + self.overloads.len()) as u64 + 1;
+        for (number, &WorkerKill { at, lasts }) in (first_number..).zip(&self.worker_kills) {
+            if !self.is_due(now + at).await || has_ended(worker) {
+                return;
+            }
+            let planned = Planned { number, name: KILL_WORKER.to_owned(), expectation: EXPECTATION, at, lasts };
+            let worker = worker.clone();
+            let outcome = self.stage(planned, started, move |stage| Box::pin(kill_worker(stage, worker))).await;
+            self.own.lock().count(KILL_WORKER, outcome);
+        }
+    }
+}
+
+async fn kill_worker(stage: &Stage<'_>, worker: Arc<Script>) -> Result<(), Trouble> {
+    worker.kill();
+    stage.begun();
+    stage.last().await;
+    worker.start();
+    stage.healed();
+    Ok(())
+}
+
+/// Any end of a worker is its failure.
+fn has_ended(worker: &Script) -> bool {
+    if let Some(status) = worker.ended() {
+        worker.fail_with(status);
+    }
+    worker.has_failed()
+}
