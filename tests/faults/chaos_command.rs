@@ -46,6 +46,7 @@ async fn a_run_that_nothing_is_wrong_with_ends_with_0_and_both_reports() {
     assert!(page.contains("<svg") && page.contains("passed") && page.contains("kill n"), "{page}");
     assert!(err.contains("healed: "), "{err}");
     let verdicts = report["verdicts"].as_array().expect("verdicts");
+    assert!(verdicts.iter().all(|verdict| verdict["meaning"].is_string()), "{verdicts:?}");
     for invariant in ["tasks-completed-once", "workflows-completed-once", "documents-written-once"] {
         let verdict = verdicts.iter().find(|verdict| verdict["invariant"] == invariant).expect(invariant);
         assert!(verdict["checked"].as_u64() >= Some(3), "{verdict}");

@@ -11,6 +11,7 @@ mod chaos_combined;
 mod chaos_command;
 mod chaos_load;
 mod chaos_overload;
+mod chaos_own_load;
 mod chaos_wrong_replica;
 mod clocks;
 mod copies;

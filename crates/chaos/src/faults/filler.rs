@@ -1,4 +1,4 @@
-//! Writes that change nothing, and that the nodes of every app accept. Some faults need writes, but the user's load
+//! Writes that change no entity, and that the nodes of every app accept. Some faults need writes, but the user's load
 //! may be slow, may reach few shards, or may have ended.
 //!
 //! Each write resumes an entity that nobody has stopped. That adds an entry to the log of its shard.
@@ -17,7 +17,10 @@ const ENTITIES_MIN: usize = 16;
 
 /// Writes to the entity with this number.
 pub async fn write(client: &Client, number: usize) -> Result<Response, Error> {
-    client.post(&format!("/admin/v1/entities/_cursor/chaos-filler-{number}/resume"), &json!({}), &[]).await
+    let path = format!("/admin/v1/entities/_cursor/chaos-filler-{number}/resume");
+    // The stored key is a changed row. Without one, a shard makes no checkpoint, and keeps its whole log.
+    let key = format!("{:016x}", rand::random::<u64>());
+    client.post(&path, &json!({}), &[("idempotency-key", &key)]).await
 }
 
 /// Runs `wait`. With the user's load, it meanwhile writes to most shards, through the node after `disturbed`.

@@ -249,7 +249,8 @@ impl Report {
             if let Some(meaning) = verdict.meaning
                 && (self.has_own_load() || !verdict.holds())
             {
-                text.push_str(&format!("      Passes if: {meaning}\n"));
+                let prefix = if verdict.holds() { "" } else { "Expected: " };
+                text.push_str(&format!("      {prefix}{meaning}\n"));
             }
             for violation in &verdict.violations {
                 text.push_str(&format!("      {}\n", violation.detail));

@@ -144,3 +144,39 @@ fn explicit_overload_is_kept_and_an_invalid_one_is_refused_with_the_fix() {
         assert!(error.contains(expected), "{text}: {error}");
     }
 }
+
+#[test]
+fn worker_is_killed_by_default_by_all_and_by_name() {
+    let kills = |faults: Option<&str>, plan: &str| {
+        let flags = WantedScenario::default();
+        let flags = faults.map_or(Ok(flags.clone()), |names| flags.with_faults(names))?;
+        flags.or(wanted(plan)?).decide(1).map(|scenario| scenario.commands.worker_kills.len())
+    };
+    let worker = "worker = \"work\"\n";
+    for faults in [None, Some("all"), Some("kill-worker")] {
+        assert_eq!(kills(faults, worker), Ok(12), "{faults:?}");
+    }
+    assert_eq!(kills(Some("kill"), worker), Ok(0));
+    assert_eq!(kills(Some("all"), ""), Ok(0));
+    assert_eq!(kills(None, &format!("{worker}[[fault]]\nat = \"1s\"\nlasts = \"1s\"\nkind = \"kill\"")), Ok(0));
+    assert!(kills(Some("kill-worker"), "").is_err_and(|error| error.contains("--worker")));
+}
+
+#[test]
+fn plan_has_commands_and_kills_of_the_worker_and_flags_override_it() {
+    let table = "[[fault]]\nat = \"2s\"\nlasts = \"1s\"\nkind = \"kill-worker\"\n";
+    let text = format!("load = \"a\"\nworker = \"b\"\ncheck = \"c\"\n{table}");
+    let flags = WantedScenario::default().with_commands(Commands { load: Some("d".into()), ..Commands::default() });
+    let scenario = flags.or(wanted(&text).expect("a plan")).decide(1).expect("a scenario");
+    assert_eq!(scenario.commands.given().collect::<Vec<_>>(), [("load", "d"), ("worker", "b"), ("check", "c")]);
+    assert!(scenario.plan.events.is_empty() && scenario.render().ends_with("2.0 s  for   1.0 s  kill-worker\n"));
+    for (text, expected) in [
+        (format!("{text}node = 1"), "takes only `at` and `lasts`"),
+        (text.replace("2s", "2h"), "after the run"),
+        (text.replace("\"a\"", "\" \""), "`load` is empty"),
+        (format!("faults = [\"kill-worker\"]\n{text}"), "leave one of them out"),
+    ] {
+        let error = read(&text).expect_err(&text);
+        assert!(error.contains(expected), "{text}: {error}");
+    }
+}

@@ -51,7 +51,8 @@ impl Output {
             bytes.extend(format!("\n[{} bytes are left out]\n", kept.left_out_bytes).bytes());
         }
         bytes.extend(&kept.tail);
-        printable(&String::from_utf8_lossy(&bytes))
+        // The shell adds this line when SIGTERM has ended its program.
+        printable(&String::from_utf8_lossy(bytes.strip_suffix(b"Terminated\n").unwrap_or(&bytes)))
     }
 
     /// The last line that is not empty.

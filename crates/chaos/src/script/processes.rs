@@ -73,6 +73,10 @@ impl Processes {
     }
 
     fn running(&self) -> Vec<Stat> {
+        // The `/proc` of another PID namespace has other ids. Then only the group gets signals.
+        if !fs::read_link("/proc/self").is_ok_and(|own| own.as_os_str() == std::process::id().to_string().as_str()) {
+            return Vec::new();
+        }
         let Some(shell) = Stat::read(self.shell.id()) else { return Vec::new() };
         let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
         let all = entries.filter_map(|entry| Stat::read(entry.file_name().to_str()?.parse().ok()?));
