@@ -330,8 +330,11 @@ fn render_clock(ahead_ms: &Value) -> String {
 }
 
 fn render_members(members: &Value) -> String {
-    let mut table =
-        Table::new(&["NODE", "NAME", "CLUSTER ADDRESS", "HTTP", "ZONE", "VERSION", "GOSSIP", "CLOCK", "LINK"]);
+    let has_app = list(members).iter().any(|member| member["app_version"].is_string());
+    let mut titles = vec!["NODE", "NAME", "CLUSTER ADDRESS", "HTTP", "ZONE", "VERSION"];
+    titles.extend(has_app.then_some("APP"));
+    titles.extend(["GOSSIP", "CLOCK", "LINK"]);
+    let mut table = Table::new(&titles);
     let newest = list(members).iter().filter_map(|member| member["protocol"].as_u64()).max();
     for member in list(members) {
         let is = |field: &str| member[field].as_bool() == Some(true);
@@ -346,6 +349,9 @@ fn render_members(members: &Value) -> String {
         let mut cells: Vec<String> = columns.iter().map(|column| text(&member[*column])).collect();
         let is_older = member["protocol"].as_u64().is_some_and(|protocol| Some(protocol) < newest);
         cells.push(text(&member["version"]) + if is_older { ", OLDER" } else { "" });
+        if has_app {
+            cells.push(text(&member["app_version"]).replace(char::is_control, " "));
+        }
         cells.push(text(&member["gossip"]));
         cells.extend([render_clock(&member["clock_ahead_ms"]), link.into()]);
         table.row(cells);
@@ -425,6 +431,17 @@ mod tests {
         let second = shown.lines().nth(2).expect("two members");
         assert!(second.ends_with("DOWN") && second.contains("3600.0s AHEAD"), "{shown}");
         assert!(second.contains("0.1.0, OLDER") && !shown.lines().nth(1).is_some_and(|first| first.contains("OLDER")));
+    }
+
+    #[test]
+    fn members_have_a_column_for_the_app_if_one_gives_its_version() {
+        let mut members = serde_json::json!({ "data": [member(1, true), member(3, true)] });
+        assert!(!render_members(&members).contains("APP"));
+        members["data"][0]["app_version"] = "1.4.0\n".into();
+        let shown = render_members(&members);
+        let column = shown.find("APP").expect("a title");
+        let cells: Vec<_> = shown.lines().map(|line| line[column..].split(' ').next()).collect();
+        assert_eq!(cells, [Some("APP"), Some("1.4.0"), Some("-")], "{shown}");
     }
 
     #[test]

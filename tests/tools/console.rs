@@ -118,6 +118,10 @@ async fn shards_move_on_the_map_when_a_node_dies() {
         charts.find((chart) => chart.title === "Requests per second").series[0].points.at(-1).value"#;
     assert_eq!(browser.evaluate(two_nodes).await, 3);
 
+    // A node's card has the version of its app, as text.
+    let card = "showMember({ ...frame.data.members[0], app_version: '<b>1.4.0</b>' }, [], []).textContent";
+    assert!(browser.evaluate(card).await.as_str().is_some_and(|text| text.contains("app <b>1.4.0</b>")));
+
     // Record the elements that are animated.
     let lost = browser
         .evaluate("[...document.querySelectorAll('[data-node=n2] .owned')].map((shard) => shard.dataset.moves)")

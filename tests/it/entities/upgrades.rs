@@ -1,12 +1,15 @@
 //! Rolling upgrades of an app.
 
 use super::nodes::{Nodes, until};
+use axum::{body::Body, http::Request};
 use quorate::{
-    Builder, Context, Decision, Entity,
+    Builder, Cluster, Context, Decision, Entity,
     cluster::{AskError, Unavailable},
 };
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use std::fmt::Debug;
+use tower::ServiceExt;
 
 /// The first build of a number.
 struct Old;
@@ -78,6 +81,38 @@ fn new(builder: Builder) -> Builder {
 fn assert_too_old<T: Debug>(answer: Result<T, AskError<String>>) {
     let is_too_old = |why: &Unavailable| why.is_owner_too_old() && why.is_retryable();
     assert!(matches!(&answer, Err(AskError::Unavailable(why)) if is_too_old(why)), "{answer:?}");
+}
+
+/// The versions of the app in `GET /admin/v1/members`, by the names of the members.
+async fn listed_versions(cluster: &Cluster) -> Value {
+    let request = Request::get("/admin/v1/members").body(Body::empty()).expect("a request");
+    let response = crate::http::router(cluster.clone()).oneshot(request).await.expect("a response");
+    let body = axum::body::to_bytes(response.into_body(), 1 << 20).await.expect("a body");
+    let members: Value = serde_json::from_slice(&body).expect("JSON");
+    let members = members["data"].as_array().expect("a list").iter();
+    members.map(|member| (member["name"].as_str().expect("a name"), member["app_version"].clone())).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn list_of_members_follows_a_rollout() {
+    let mut nodes = Nodes::start(3, |builder| builder.app_version("1")).await;
+    let before = json!({"node-1": "1", "node-2": "1", "node-3": "1"});
+    until("all to show version 1", async || listed_versions(nodes.node(0)).await == before).await;
+    nodes.restart(1, |builder| builder.app_version("2")).await;
+    nodes.restart(2, |builder| builder).await;
+    let after = json!({"node-1": "1", "node-2": "2", "node-3": null});
+    for node in 0..3 {
+        until("the new versions to be shown", async || listed_versions(nodes.node(node)).await == after).await;
+    }
+    nodes.shutdown().await;
+}
+
+#[tokio::test]
+async fn app_version_has_at_most_256_bytes() {
+    let start = |bytes| Cluster::in_memory(1).app_version("1".repeat(bytes)).start();
+    start(256).await.expect("it starts").shutdown().await;
+    let refused = start(257).await.map(drop).expect_err("it is refused");
+    assert_eq!(refused.to_string(), "the app's version has 257 bytes, but may have at most 256");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

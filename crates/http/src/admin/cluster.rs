@@ -141,13 +141,28 @@ fn suggested_shards(nodes: usize, present: usize) -> Option<usize> {
     (factor > 1).then_some(factor * present)
 }
 
+/// A member, as `quorate members` shows it.
+#[derive(Serialize, ToSchema)]
+pub struct Member {
+    #[serde(flatten)]
+    #[schema(inline)]
+    status: MemberStatus,
+    /// The version of the app that it runs. A member that is down has the one that it ran last. No value if the app gives
+    /// none, or if this node has not reached the member yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(example = "1.4.0")]
+    app_version: Option<String>,
+}
+
 /// List the members of the cluster, as this node sees them.
 #[utoipa::path(
     get, operation_id = "list_members", path = "/admin/v1/members", tag = "administration",
-    responses((status = 200, description = "The members", body = List<MemberStatus>))
+    responses((status = 200, description = "The members", body = List<Member>))
 )]
-pub async fn members(State(api): State<Api>, uri: Uri) -> Result<Json<List<MemberStatus>>, Problem> {
-    list(&uri, api.cluster.members())
+pub async fn members(State(api): State<Api>, uri: Uri) -> Result<Json<List<Member>>, Problem> {
+    let mut versions = api.cluster.app_versions();
+    let with_version = |status: MemberStatus| Member { app_version: versions.remove(&status.name).flatten(), status };
+    list(&uri, api.cluster.members().into_iter().map(with_version).collect())
 }
 
 #[derive(Serialize, ToSchema)]

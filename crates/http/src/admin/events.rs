@@ -286,6 +286,7 @@ pub(crate) struct SnapshotView {
 #[schema(as = MemberNow)]
 struct MemberView {
     #[serde(flatten)]
+    #[schema(inline)]
     status: MemberStatus,
     /// Random number of its process, 16 hexadecimal digits; `null` until this node has heard from it.
     boot_id: Option<String>,

@@ -69,7 +69,7 @@ function showMember(member, shards, wrong) {
     h("h3", {}, member.name, badge(state, isUp(member) ? "good" : "bad"), h("span", { class: "quiet" }, `Owns ${owned} of ${shards.length}`)),
     h("ul", { class: "shards", "aria-label": `Shards on ${member.name}` }, shards.map(cell)),
     wrong.length > 0 && h("p", {}, wrong.map(({ shard, state }) => badge(`${shard === CATALOG ? "Catalog" : `Shard ${shard}`} ${state}`, "bad"))),
-    h("p", { class: "quiet" }, [member.http, member.zone && `zone ${member.zone}`, member.is_self && "this node"].filter(Boolean).join(" · ")));
+    h("p", { class: "quiet" }, [member.app_version && `app ${member.app_version}`, member.http, member.zone && `zone ${member.zone}`, member.is_self && "this node"].filter(Boolean).join(" · ")));
 }
 
 function showShards(members, shards) {
