@@ -200,12 +200,18 @@ impl Builder {
     /// Starts the cluster. A networked node returns as soon as it runs, which may be before it has joined: see
     /// [`Cluster::ready`]. An in-process cluster returns when it is ready.
     ///
+    /// With the environment variable `QUORATE_AWAIT_RESTORE=1` and the feature `http`, a node of a new cluster first
+    /// serves its own routes at `node.http`, until an operator has restored a backup there.
+    ///
     /// # Errors
     /// The configuration is invalid, this build would misread the stored entities, or a port, a directory or another
     /// node's data prevents the start.
     pub async fn start(self) -> Result<Cluster, StartError> {
         let runtime = self.finish()?.into_checked()?;
-        Box::pin(runtime.start()).await.map(Cluster)
+        let cluster = Cluster(Box::pin(runtime.start()).await?);
+        #[cfg(feature = "http")]
+        Box::pin(super::waiting::serve_until_restored(&cluster)).await?;
+        Ok(cluster)
     }
 
     /// Registers something that depends on the final configuration.

@@ -8,6 +8,8 @@ mod handle;
 mod routes;
 #[cfg(feature = "http")]
 pub(crate) mod serve;
+#[cfg(feature = "http")]
+mod waiting;
 
 #[allow(deprecated)]
 pub use crate::compat::nested::Surroundings;

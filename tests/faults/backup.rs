@@ -206,6 +206,32 @@ async fn restore_from_a_store_with_several_clusters_needs_the_cluster() {
     assert_eq!(into.node(0).http_get("/v1/inventory/mug").await.json()["on_hand"], 2);
 }
 
+#[tokio::test]
+async fn node_with_the_variable_refuses_writes_until_its_restore_also_after_a_restart() {
+    let _turn = shared_turn().await;
+    let original = Cluster::start(1).await;
+    original.node(0).put("/v1/inventory/mug", &json!({"on_hand": 2})).await;
+    let file = original.dir().join("mugs.backup");
+    take(&file, original.node(0), "the original has its stock").await;
+
+    let mut into = Cluster::plan(1, &[]);
+    into.start_through(&["env".into(), "QUORATE_AWAIT_RESTORE=1".into()]);
+    let node = into.node(0);
+    let restart = async || {
+        node.kill9();
+        node.restart();
+        node.wait_ready("with the variable").await;
+    };
+    for _ in 0..2 {
+        restart().await;
+        assert_eq!(node.put("/v1/inventory/mug", &json!({"on_hand": 9})).await.json()["code"], "restoring");
+    }
+    let restored = quorate("restore", &file, node).await;
+    assert_eq!(restored.status.code(), Some(0), "{}", text(&restored.stderr));
+    restart().await;
+    assert_eq!(node.http_get("/v1/inventory/mug").await.json()["on_hand"], 2);
+}
+
 /// Kills a node during the restore, then runs the restore again.
 async fn restore_though_killed(into: &Cluster, file: &Path) {
     let refused_so = |code: &'static str| async move {

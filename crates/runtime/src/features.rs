@@ -40,6 +40,7 @@ macro_rules! features {
 features! {
     StoredProtocol = 6, "the common protocol version in the catalog";
     RetentionProgress = 6, "the stored progress of the shop's retention";
+    RestoreBesideFeed = 6, "a restore into a cluster whose feed is set";
 }
 
 /// Some members are not known to have a feature.

@@ -3,6 +3,7 @@
 mod consumers;
 mod failures;
 mod hosted;
+mod restores;
 mod services;
 mod watchers;
 mod websockets;

@@ -96,6 +96,7 @@ pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithL
     let mut warnings = cluster.network_warnings();
     warnings.extend(cluster.refusal_warnings());
     warnings.extend(cluster.disk_warning());
+    warnings.extend(cluster.restore_warning());
     warnings.extend(too_many_nodes(nodes, &cluster.shards()).filter(|_| growing_to.is_none()));
     let notices = cluster.notices().iter().map(ToString::to_string).collect();
     let differences = cluster.setting_differences().into_iter();

@@ -1,6 +1,7 @@
 //! [`Builder`]: collects entity types and task handlers, then starts one or several nodes with them.
 
 use super::{
+    backup::is_restore_awaited,
     extension::{Extend, Extended, Extension},
     feed,
     handle::{Cluster, Nodes},
@@ -262,6 +263,13 @@ impl Builder {
         self
     }
 
+    /// Has the effect of the environment variable `QUORATE_AWAIT_RESTORE=1`.
+    #[doc(hidden)]
+    pub fn await_restore(mut self) -> Self {
+        self.registry.awaits_restore = true;
+        self
+    }
+
     /// Sets `node.owner_priority`, which is 1 by default. The reachable replica with the highest one owns its shard.
     pub fn owner_priority(mut self, priority: u32) -> Self {
         self.added_keys.node.owner_priority = priority;
@@ -313,6 +321,10 @@ impl Builder {
     pub async fn start(mut self) -> Result<Cluster, StartError> {
         let attachment: Option<Arc<dyn Any + Send + Sync>> = self.attachment.take().map(Arc::from);
         let is_in_process = matches!(self.kind, Kind::SingleNode(_) | Kind::InMemory { .. });
+        self.registry.awaits_restore |= is_restore_awaited()?;
+        if self.registry.awaits_restore {
+            tracing::warn!("this node was started for a restore: a new cluster serves nothing until it has a backup");
+        }
         if cfg!(panic = "abort") {
             tracing::warn!("{ABORT_WARNING}");
         }

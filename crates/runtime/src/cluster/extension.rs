@@ -112,11 +112,15 @@ impl Extension<'_> {
     }
 
     /// Like [`Extension::service`]. After a panic, `run` is called again with a pause that doubles from 100 ms to 10 s.
+    /// In a new cluster that waits for a restore, it begins after that restore.
     pub fn restarting_service<Fut>(&mut self, mut run: impl FnMut(Cluster) -> Fut + Send + 'static)
     where
         Fut: Future<Output = ()> + Send + 'static,
     {
-        self.service(|cluster| supervision::restart(SERVICE, type_name::<Fut>(), move || run(cluster.clone())));
+        self.service(|cluster| async move {
+            cluster.until_restored().await;
+            supervision::restart(SERVICE, type_name::<Fut>(), move || run(cluster.clone())).await;
+        });
     }
 
     /// Runs a service at the owner of each shard. `open` is called for each shard that this node begins to own. It

@@ -325,6 +325,9 @@ impl ShardHost {
     async fn catch_up(&self, term: u64) -> Option<u64> {
         let mut progress = self.machine.progress();
         progress.wait_for(|(applied, _)| *applied >= term).await.ok()?;
+        while self.machine.awaits_restore() {
+            progress.changed().await.ok()?;
+        }
         let session = self.begin_session().await;
         if session.is_none() {
             tokio::time::sleep(Duration::from_millis(20)).await;

@@ -22,13 +22,13 @@ use crate::{
             dead_letters::{DeadLetter, shorten},
         },
         entry::{Item, KeyedAnswer},
-        transfer::backup::{BackupId, Restore, RestoreAnswer},
+        transfer::backup::{BackupId, Restore, RestoreAnswer, ShardHead},
     },
     replication::Machine as _,
     request::{Idempotency, Unavailable},
 };
 use bytes::Bytes;
-use quorate_entity::{EntityKey, GroupId, NodeId, ShardId, Versioned};
+use quorate_entity::{ClusterId, EntityKey, GroupId, NodeId, ShardId, Versioned};
 use quorate_net::__private::supervision::guard;
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
@@ -200,6 +200,12 @@ pub enum Ask {
     Actor(ActorAsk),
     /// The hosted actors, and the entities that have failed. Needs protocol 5.
     Actors(ActorQuery),
+    /// Like [`Restore::Begin`], for the log item of format 6. Needs protocol 6.
+    BeginRestore {
+        backup: BackupId,
+        cluster: ClusterId,
+        head: ShardHead,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -263,6 +269,7 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
         | Ask::Actor(_)
         | Ask::Cut { .. }
         | Ask::Restore { .. }
+        | Ask::BeginRestore { .. }
         | Ask::Service { .. }
         | Ask::Hold(_)
         | Ask::Feed(_)
@@ -455,6 +462,9 @@ impl ShardHost {
             Ask::StateHash => return Answer::StateHash(self.evidence().hash),
             Ask::Cut { backup, ask } => return Box::pin(self.cut(backup, ask)).await,
             Ask::Restore { backup, step } => return Box::pin(self.restore(backup, step)).await,
+            Ask::BeginRestore { backup, cluster, head } => {
+                return Box::pin(self.begin_restore(backup, cluster, head)).await;
+            }
             Ask::Service { name, request } => return self.ask_service(&name, request).await,
             Ask::Actor(ask) => return Box::pin(self.ask_actor(&ask)).await,
             Ask::Hold(ask) => return Box::pin(self.ask_hold(ask)).await,

@@ -8,12 +8,12 @@ use crate::{
     owner::{Answer, ShardHost},
     replica::{
         entry::{self, Item, Outcome, Pack, Proposal},
-        transfer::backup::{BackupId, Declined, Restore, RestoreAnswer},
+        transfer::backup::{BackupId, Declined, Restore, RestoreAnswer, ShardHead},
     },
     replication::{Capacity, ProposeError, Proposed},
 };
 use bytes::Bytes;
-use quorate_entity::SKIPPED_VERSIONS_MIN;
+use quorate_entity::{ClusterId, SKIPPED_VERSIONS_MIN};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -38,7 +38,7 @@ impl ShardHost {
             return refused;
         }
         let answer = match step {
-            Restore::Begin { .. } => self.begin_restore(backup, step).await,
+            Restore::Begin { .. } => self.begin_with(&Item::Restore { backup, step }).await,
             Restore::Clear { .. } => self.take_back(backup, usize::MAX).await,
             Restore::Chunk { number, chunk } => self.add_chunks(backup, vec![(number, chunk)]).await,
             Restore::Probe => {
@@ -49,6 +49,14 @@ impl ShardHost {
             Restore::Open | Restore::OpenAbove { .. } => self.step(backup, self.last_step()).await,
         };
         answer_of(answer)
+    }
+
+    /// Like [`ShardHost::restore`], for the first step in the form of format 6.
+    pub async fn begin_restore(&self, backup: BackupId, cluster: ClusterId, head: ShardHead) -> Answer {
+        match self.may_restore(false).await {
+            Ok(()) => answer_of(self.begin_with(&Item::BeginRestore { backup, cluster, head }).await),
+            Err(refused) => refused,
+        }
     }
 
     /// Like [`ShardHost::restore`], for chunks with their numbers.
@@ -80,8 +88,10 @@ impl ShardHost {
         let count = chunks.len();
         self.room().await;
         self.wait_for_chunks_before(backup, first).await;
-        let steps = chunks.into_iter().map(|(number, chunk)| Restore::Chunk { number, chunk });
-        let proposed = self.propose_steps(backup, steps.collect()).await?;
+        let to_item = |(number, chunk)| Item::Restore { backup, step: Restore::Chunk { number, chunk } };
+        let items: Vec<Item> = chunks.into_iter().map(to_item).collect();
+        let proposed = self.propose_items(&items).await?;
+        drop(items);
         self.cuts().chunk_order.0.send_replace(Some((backup, first.saturating_add(count as u64))));
         outcome_of(proposed, count).await
     }
@@ -107,13 +117,13 @@ impl ShardHost {
 
     /// Begins a restore. Deletes another restore that was never finished. While rows of that one are left, the result is
     /// [`Declined::OtherBackup`], and the coordinator asks again.
-    async fn begin_restore(&self, backup: BackupId, step: Restore) -> Result<Outcome, ProposeError> {
-        match self.step(backup, step.clone()).await? {
+    async fn begin_with(&self, begin: &Item) -> Result<Outcome, ProposeError> {
+        match self.commit_item(begin).await? {
             Outcome::Declined(Declined::OtherBackup) => {
                 if let Some(other) = self.machine().look(|state| state.restores.backup()) {
                     self.take_back(other, CLEAR_STEPS_PER_BEGIN).await?;
                 }
-                self.step(backup, step).await
+                self.commit_item(begin).await
             }
             outcome => Ok(outcome),
         }
@@ -131,15 +141,19 @@ impl ShardHost {
     }
 
     async fn step(&self, backup: BackupId, step: Restore) -> Result<Outcome, ProposeError> {
-        let proposed = self.propose_steps(backup, vec![step]).await?;
+        self.commit_item(&Item::Restore { backup, step }).await
+    }
+
+    async fn commit_item(&self, item: &Item) -> Result<Outcome, ProposeError> {
+        let proposed = self.propose_items(std::slice::from_ref(item)).await?;
         outcome_of(proposed, 1).await
     }
 
-    /// Proposes the steps in one entry.
-    async fn propose_steps(&self, backup: BackupId, steps: Vec<Restore>) -> Result<Proposed, ProposeError> {
+    /// Proposes the items in one entry.
+    async fn propose_items(&self, items: &[Item]) -> Result<Proposed, ProposeError> {
         let mut pack = Pack::new(Proposal::WITHOUT_SESSION);
-        for step in steps {
-            let item = entry::encode(&Item::Restore { backup, step });
+        for item in items {
+            let item = entry::encode(item);
             pack.push(&item.map_err(|error| ProposeError::Stopped(error.to_string()))?);
         }
         self.group().propose(pack.finish()).await

@@ -15,7 +15,7 @@ use super::{
     applied::{feed::FeedStep, hold::HoldStep},
     lists::IndexStep,
     transfer::{
-        backup::{BackupId, Declined, Restore},
+        backup::{BackupId, Declined, Restore, ShardHead},
         moving,
     },
 };
@@ -117,6 +117,12 @@ pub enum Item {
         at_ms: u64,
         number: u64,
         error: String,
+    },
+    /// Like [`Restore::Begin`], also in a shard with the feed's settings or with cursors. Needs format 6.
+    BeginRestore {
+        backup: BackupId,
+        cluster: quorate_entity::ClusterId,
+        head: ShardHead,
     },
 }
 

@@ -77,7 +77,7 @@ struct Inner {
     outbox_grew: Notify,
     timers_changed: Notify,
     rebuild_wanted: Notify,
-    /// True while a backup is being restored into the shard.
+    /// True while a backup is being restored into the shard, or while the shard waits for one.
     restoring: watch::Sender<bool>,
     hold: HoldWatch,
     access: watch::Sender<Access>,
@@ -115,7 +115,7 @@ impl ShardMachine {
     fn with(state: AppliedState, stored: Stored, entities_cached: usize) -> Self {
         let applied = state.meta.progress.clone();
         let at = applied.position.map_or((0, 0), |p| (p.term, p.index));
-        let restoring = state.restores.under_way();
+        let restoring = state.is_restoring();
         let hold = HoldWatch::new(state.hold.stage());
         let access = watch::Sender::new(state.moving.access());
         let stopped_count = AtomicUsize::new(state.stopped.len());
@@ -383,7 +383,12 @@ impl ShardMachine {
         self.0.state.lock().restores.has_past()
     }
 
-    /// True while a backup is being restored into the shard.
+    /// True if the shard waits for a restore, or for the end of its first one.
+    pub(crate) fn awaits_restore(&self) -> bool {
+        self.0.registry.awaits_restore && self.look(AppliedState::awaits_restore)
+    }
+
+    /// True while a backup is being restored into the shard, or while the shard waits for one.
     pub fn is_restoring(&self) -> bool {
         *self.0.restoring.borrow()
     }
@@ -498,7 +503,7 @@ impl Machine for ShardMachine {
             if state.has_waiting_rebuilds() {
                 self.0.rebuild_wanted.notify_one();
             }
-            let restoring = state.restores.under_way();
+            let restoring = state.is_restoring();
             self.0.stopped_count.store(state.stopped.len(), Ordering::Release);
             self.0.hold.set(state.hold.stage());
             self.note_access(state.moving.access());

@@ -428,6 +428,8 @@ pub struct Registry {
     /// The first two types with the same name.
     ambiguous: Option<AmbiguousType>,
     app_version: Option<String>,
+    /// True if new shards serve nothing until a backup is restored.
+    pub(crate) awaits_restore: bool,
     /// The types whose stored entities never prevent a start.
     pub(crate) misread_accepted: BTreeSet<String>,
     pub(crate) settings: crate::catalog::SharedSettings,

@@ -41,6 +41,7 @@ impl Router {
                 Ask::Resolve { .. }
                     | Ask::SetStopped { .. }
                     | Ask::Restore { .. }
+                    | Ask::BeginRestore { .. }
                     | Ask::RestoreChunks { .. }
                     | Ask::Service { .. }
             );

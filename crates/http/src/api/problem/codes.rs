@@ -166,7 +166,8 @@ codes! {
     /// A backup can be restored only into a new cluster that has accepted no writes. See
     /// docs/operate/backup.md#restoring.
     NotEmpty "not-empty" CONFLICT "The cluster already contains data"
-        "Start a new cluster with empty data directories, and restore into that one.";
+        "Start a new cluster with empty data directories, and restore into that one. If your app writes by itself, set \
+         `QUORATE_AWAIT_RESTORE=1` in the environment of every node.";
 
     /// The backup is intact, but this cluster cannot restore it.
     ///
@@ -257,7 +258,8 @@ codes! {
         "Nothing happened. Retry after `retry-after` seconds. If the error continues, restart enough nodes for a \
          majority. `quorate shards` shows which shards lack one.";
 
-    /// `quorate restore` has begun, and is not complete yet.
+    /// `quorate restore` has begun, and is not complete yet. Or the cluster was started with `QUORATE_AWAIT_RESTORE=1`,
+    /// and waits for that command.
     Restoring "restoring" SERVICE_UNAVAILABLE "A backup is being restored"
         "Nothing happened. Wait until `quorate restore` has ended. If it was interrupted, run it again with the same \
          file at any node, and it continues.";

@@ -11,6 +11,7 @@ mod salvage;
 mod size_tests;
 #[cfg(test)]
 mod tests;
+mod waiting;
 
 use super::Cluster;
 use crate::{request::Unavailable, routing::Router};
@@ -25,6 +26,7 @@ pub use format::STATE_FORMAT;
 pub use lineage::Lineage;
 pub use restore::{RestoreError, RestoredBackup};
 pub use salvage::{Coverage, Salvage, SalvageError, SalvagedShard};
+pub(super) use waiting::is_restore_awaited;
 
 impl Cluster {
     /// The router to all shards, once this node knows their number.

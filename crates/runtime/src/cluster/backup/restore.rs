@@ -14,9 +14,10 @@
 mod batches;
 mod pipeline;
 
-use super::{BackupHeader, BackupId, BackupReader, DamagedBackup, STATE_FORMAT, ShardHead, file::Section};
+use super::{BackupHeader, BackupId, BackupReader, DamagedBackup, STATE_FORMAT, ShardHead, file::Section, waiting};
 use crate::{
     cluster::handle::Cluster,
+    features::Feature,
     owner::{Answer, Ask},
     replica::{
         Registry,
@@ -73,7 +74,11 @@ pub enum RestoreError {
     #[error("{0}")]
     Incompatible(String),
     /// Nothing happened.
-    #[error("shard {shard} holds data: a backup is restored into a new cluster, which has taken no writes yet")]
+    #[error(
+        "shard {shard} holds data: a backup is restored into a new cluster, which has taken no writes yet. If the app \
+         writes by itself, start every node on an empty directory with {}=1 in its environment",
+        waiting::VARIABLE
+    )]
     NotEmpty {
         /// A shard that holds data.
         shard: ShardId,
@@ -94,6 +99,9 @@ impl Cluster {
     /// original one. Shards answer [`Unavailable::Restoring`] during the whole restore. If the restore fails, restore
     /// the same backup again: it continues. Restoring another backup replaces the first one.
     ///
+    /// Singletons, consumers and the settings of the feed do not count as data, and those settings stay. If the app
+    /// writes by itself, start the new nodes with the environment variable `QUORATE_AWAIT_RESTORE=1`.
+    ///
     /// # Errors
     /// [`RestoreError`].
     pub async fn restore<E: Display>(
@@ -111,6 +119,7 @@ impl Cluster {
             router,
             registry,
             oldest,
+            may_keep_feed: self.supports(Feature::RestoreBesideFeed),
             header: None,
             format_1: None,
             reshard: None,
@@ -165,6 +174,8 @@ struct Restoring {
     registry: Arc<Registry>,
     /// The protocol and the name of the member with the oldest build.
     oldest: Option<(u16, String)>,
+    /// True if every member knows [`Ask::BeginRestore`].
+    may_keep_feed: bool,
     header: Option<BackupHeader>,
     /// A backup of format 1, while it is read.
     format_1: Option<Collected>,
@@ -353,8 +364,7 @@ impl Restoring {
     async fn begin(&mut self, header: BackupHeader, heads: &[ShardHead]) -> Result<(), RestoreError> {
         self.was_before = self.probe(header.backup).await?;
         for head in header.with_record(heads) {
-            let (shard, step) = (head.shard, Restore::Begin { cluster: header.cluster, head });
-            while let Err(error) = self.send(header.backup, shard, step.clone()).await {
+            while let Err(error) = self.begin_shard(header.backup, header.cluster, head.clone()).await {
                 // Each request deletes a part of an unfinished restore of another backup.
                 if !matches!(error, RestoreError::Superseded { .. }) {
                     return Err(self.take_back(header.backup, error).await);
@@ -364,6 +374,16 @@ impl Restoring {
         self.pipeline = Some(pipeline(self.router.clone(), header.backup));
         self.header = Some(header);
         Ok(())
+    }
+
+    async fn begin_shard(&mut self, backup: BackupId, cluster: ClusterId, head: ShardHead) -> Result<(), RestoreError> {
+        let shard = head.shard;
+        let begin = if self.may_keep_feed {
+            Ask::BeginRestore { backup, cluster, head }
+        } else {
+            Ask::Restore { backup, step: Restore::Begin { cluster, head } }
+        };
+        accepted(shard, ask(&self.router, shard, begin, STEP_WAIT).await?).map(drop)
     }
 
     /// Checks that all shards can begin. Returns true if all of them already have this backup.
@@ -400,10 +420,7 @@ impl Restoring {
 
     async fn send(&mut self, backup: BackupId, shard: ShardId, step: Restore) -> Result<RestoreAnswer, RestoreError> {
         let wait = if step == Restore::Probe { PROBE_WAIT } else { STEP_WAIT };
-        match ask(&self.router, shard, Ask::Restore { backup, step }, wait).await? {
-            RestoreAnswer::Declined(why) => Err(declined(shard, why)),
-            done => Ok(done),
-        }
+        accepted(shard, ask(&self.router, shard, Ask::Restore { backup, step }, wait).await?)
     }
 }
 
@@ -418,6 +435,13 @@ async fn ask(router: &Router, shard: ShardId, ask: Ask, wait: Duration) -> Resul
     match router.ask_shard(shard, ask, wait).await? {
         Answer::Restore(answer) => Ok(answer),
         _ => Err(Unavailable::unexpected_reply()),
+    }
+}
+
+fn accepted(shard: ShardId, answer: RestoreAnswer) -> Result<RestoreAnswer, RestoreError> {
+    match answer {
+        RestoreAnswer::Declined(why) => Err(declined(shard, why)),
+        done => Ok(done),
     }
 }
 

@@ -10,6 +10,7 @@
 use super::{FeedCursor, FeedOptions};
 use crate::{
     cluster::{AskError, AskOptions, Builder, Cluster, EntityRef, FeedChange, FeedError, NodeHandle, OwnedShard},
+    replica::rows::keys::CURSOR_TYPE,
     request::Consistency,
 };
 use futures::future::BoxFuture;
@@ -64,7 +65,7 @@ impl<'a> IntoIterator for &'a FeedBatch {
 pub(in crate::cluster) struct StoredCursor;
 
 impl Entity for StoredCursor {
-    const TYPE: &'static str = "_cursor";
+    const TYPE: &'static str = CURSOR_TYPE;
     type State = String;
     type Command = String;
     type Event = String;

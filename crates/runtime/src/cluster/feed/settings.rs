@@ -15,7 +15,7 @@ use crate::{
         feed::messages::{FeedAnswer, FeedAsk, FeedError},
         services::OwnedShard,
     },
-    replica::applied::feed::Settings,
+    replica::{applied::feed::Settings, rows::keys::FEED_SETTINGS_TYPE},
     request::{Consistency, Unavailable},
 };
 use futures::future::join_all;
@@ -89,7 +89,7 @@ impl Default for FeedSettings {
 struct StoredSettings;
 
 impl Entity for StoredSettings {
-    const TYPE: &'static str = "_feed";
+    const TYPE: &'static str = FEED_SETTINGS_TYPE;
     type State = FeedSettings;
     type Command = FeedSettings;
     type Event = FeedSettings;

@@ -226,6 +226,21 @@ impl AppliedState {
         Ok(())
     }
 
+    /// Begins another epoch with the same settings, so that no cursor skips the entities of a restore. `epoch` is random.
+    pub(in crate::replica) fn restart_feed(&mut self, epoch: u64) -> Result<(), Error> {
+        if !self.feed.ancestry.earlier.is_empty() {
+            self.feed.ancestry.earlier.clear();
+            self.overlay.replicated().put(keys::FEED_ANCESTRY, encode(&self.feed.ancestry)?);
+        }
+        let record = &mut self.feed.record;
+        let types = std::mem::take(&mut record.types).into_keys().collect();
+        let settings = Settings { revision: record.revision, types, retention_ms: record.retention_ms };
+        let epoch = record.epoch ^ epoch;
+        self.set_feed(settings, epoch);
+        self.overlay.replicated().put(keys::FEED, encode(&self.feed.record)?);
+        Ok(())
+    }
+
     fn set_feed(&mut self, Settings { revision, types, retention_ms }: Settings, epoch: u64) {
         let index = self.feed_index();
         let record = &mut self.feed.record;

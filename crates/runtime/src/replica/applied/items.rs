@@ -64,12 +64,13 @@ impl AppliedState {
 
     fn apply_item(&mut self, item: Item) -> Result<Outcome, Error> {
         // These steps read and replace rows of all kinds.
-        if matches!(item, Item::Restore { .. } | Item::Move(_)) {
+        if matches!(item, Item::Restore { .. } | Item::BeginRestore { .. } | Item::Move(_)) {
             self.received.write(&mut self.overlay);
         }
         match item {
             // A chunk rebuilds many entities. Each would otherwise move the tasks of this thread to another one.
             Item::Restore { backup, step } => hand_off(|| self.restore(backup, step)),
+            Item::BeginRestore { backup, cluster, head } => hand_off(|| self.begin_restore(backup, cluster, head)),
             // The owner proposed these before the restore began.
             Item::Rejected { .. } if self.restores.under_way() => Ok(Outcome::Refused { actual: 0 }),
             _ if self.restores.under_way() => Ok(Outcome::Done),

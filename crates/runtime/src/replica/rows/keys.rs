@@ -36,6 +36,10 @@ pub const STAGED: &[u8] = b"staged";
 pub const STANDING: &[u8] = b"standing";
 /// The entity type of the leases of hosted actors.
 pub const LEASE_TYPE: &str = "_lease";
+/// The entity type of the cursors of consumers.
+pub const CURSOR_TYPE: &str = "_cursor";
+/// The entity type of the feed's settings.
+pub const FEED_SETTINGS_TYPE: &str = "_feed";
 
 /// Length of the result of [`prefix`].
 pub const PREFIX_BYTES: usize = 6;

@@ -4,6 +4,7 @@
 
 mod convert;
 mod cursor;
+mod emptiness;
 mod pinned;
 mod reshard;
 mod restore;

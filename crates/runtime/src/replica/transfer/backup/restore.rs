@@ -9,6 +9,7 @@
 
 use super::{
     cursor::Cursor,
+    emptiness::{Ignored, is_feed_setting},
     types::{BackupId, Origin, ShardHead, Sum, copied_kinds},
     validation,
 };
@@ -19,7 +20,7 @@ use crate::replica::{
     rows::{RowKind, encode, keys},
 };
 use bytes::Bytes;
-use quorate_entity::{ClusterId, EntityKey, ShardId};
+use quorate_entity::{ClusterId, EntityKey, ShardId, codec::Tail};
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
 
@@ -36,7 +37,8 @@ const NO_BACKUP: BackupId = BackupId(0);
 /// One step of a restore, in a request and in a log entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Restore {
-    /// Begins the restore. The shard must be empty, and serves nothing from now on.
+    /// Begins the restore. The shard must be empty, and serves nothing from now on. From format 6 on, the log has
+    /// another item for it.
     Begin {
         /// The cluster from which the backup was taken.
         cluster: ClusterId,
@@ -116,6 +118,8 @@ pub struct Restoring {
     head: ShardHead,
     sum: Sum,
     has_ended: bool,
+    /// True if the feed was set in this cluster before the restore. Those settings stay.
+    keeps_feed: Tail<bool>,
 }
 
 /// The permanent record of a shard that was restored, or that has a parent.
@@ -193,30 +197,60 @@ impl AppliedState {
         Ok(())
     }
 
+    /// True if this node was started for a restore, and the shard has neither served nor been restored.
+    pub(crate) fn awaits_restore(&self) -> bool {
+        self.registry.awaits_restore
+            && self.overlay.group().layout() == Some(0)
+            && self.meta.proposal.session == 0
+            && !self.restores.has_past()
+    }
+
+    /// True if the shard refuses requests until a restore has ended. A replica without any entry cannot know that yet.
+    pub(crate) fn is_restoring(&self) -> bool {
+        self.restores.under_way() || self.awaits_restore() && self.meta.progress.position.is_some()
+    }
+
     pub fn restore(&mut self, backup: BackupId, step: Restore) -> Result<Outcome, Error> {
+        self.step_restore(backup, step, Ignored::Leases)
+    }
+
+    /// Like [`Restore::Begin`]. The settings of the feed and the cursors of consumers do not count as data.
+    pub(crate) fn begin_restore(
+        &mut self,
+        backup: BackupId,
+        cluster: ClusterId,
+        head: ShardHead,
+    ) -> Result<Outcome, Error> {
+        self.step_restore(backup, Restore::Begin { cluster, head }, Ignored::LeasesAndFeed)
+    }
+
+    fn step_restore(&mut self, backup: BackupId, step: Restore, ignored: Ignored) -> Result<Outcome, Error> {
         let may_begin = match &step {
-            Restore::Begin { head, .. } => head.is_valid() && !self.moving.is_under_way() && self.is_empty()?,
+            Restore::Begin { head, .. } => head.is_valid() && !self.moving.is_under_way() && self.is_empty(ignored)?,
             _ => false,
         };
         let (now, past) = (&self.restores.now, &self.restores.past);
         let has_it = past.as_ref().is_some_and(|past| past.backup == backup);
         let declined = |why| Ok(Outcome::Declined(why));
         match (step, now) {
-            (Restore::Clear { limit }, Some(now)) if now.backup == backup => self.clear(limit as usize),
+            (Restore::Clear { limit }, Some(now)) if now.backup == backup => {
+                self.clear(limit as usize, *now.keeps_feed)
+            }
             (Restore::Clear { .. } | Restore::Probe, _) => Ok(Outcome::Done),
             (_, None) if has_it => Ok(Outcome::Duplicate),
             (_, Some(now)) if now.backup != backup => declined(Declined::OtherBackup),
             (Restore::Begin { .. }, Some(_)) => Ok(Outcome::Done),
             (Restore::Begin { cluster, head }, None) if may_begin => {
-                for lease in self.leases()? {
-                    self.entity(&lease)?;
-                    self.erase(&lease)?;
-                    self.meta.next_effect = 0;
-                }
+                let has_new_rule = ignored == Ignored::LeasesAndFeed;
+                let keeps_feed = Tail(has_new_rule && self.has_feed_settings()?);
+                self.erase_leases_and_cursors()?;
                 self.entities.clear();
-                // Ends the session of the present owner, which does not know the numbers that are restored.
-                self.meta.proposal = Proposal { session: self.meta.proposal.session + 1, number: 0 };
-                self.note(Restoring { backup, cluster, head, sum: Sum::default(), has_ended: false })
+                // Ends the session of the present owner, which does not know the numbers that are restored. A shard that
+                // waits for a restore has none, and must go on waiting if this one is cancelled.
+                if self.meta.proposal.session > 0 || !has_new_rule {
+                    self.meta.proposal = Proposal { session: self.meta.proposal.session + 1, number: 0 };
+                }
+                self.note(Restoring { backup, cluster, head, sum: Sum::default(), has_ended: false, keeps_feed })
             }
             (Restore::Begin { .. }, None) => declined(Declined::NotEmpty),
             (Restore::Chunk { number, .. }, Some(now)) if number < now.sum.chunks => Ok(Outcome::Done),
@@ -244,34 +278,6 @@ impl AppliedState {
         }
     }
 
-    /// True if the shard contains no row that a backup would copy, and never assigned a number. The result is the same
-    /// on every replica, whether or not rows are flushed.
-    ///
-    /// Leases and their effect numbers do not count, because hosted actors take them as soon as a new cluster runs.
-    fn is_empty(&mut self) -> Result<bool, Error> {
-        self.settle()?;
-        let has_rows = |start: &[u8], end: &[u8]| self.overlay.scan(start, end, 1).map(|rows| !rows.is_empty());
-        for kind in copied_kinds() {
-            let has_data = if matches!(kind, RowKind::Entity | RowKind::Event) {
-                let (leases_start, leases_end) = keys::range_of(kind, keys::LEASE_TYPE);
-                has_rows(kind.prefix(), &leases_start)? || has_rows(&leases_end, kind.end())?
-            } else {
-                has_rows(kind.prefix(), kind.end())?
-            };
-            if has_data {
-                return Ok(false);
-            }
-        }
-        Ok(self.meta.next_timer == 0 && (self.meta.next_effect == 0 || !self.leases()?.is_empty()))
-    }
-
-    /// Call it when the entities are settled.
-    fn leases(&self) -> Result<Vec<EntityKey>, Error> {
-        let (start, end) = keys::entities_of(keys::LEASE_TYPE);
-        let rows = self.overlay.scan(&start, &end, usize::MAX / 2)?;
-        Ok(rows.iter().filter_map(|(key, _)| keys::parse_entity(key)).collect())
-    }
-
     fn note(&mut self, now: Restoring) -> Result<Outcome, Error> {
         self.overlay.replicated().put(keys::RESTORING, encode(&now)?);
         self.restores.now = Some(now);
@@ -287,6 +293,9 @@ impl AppliedState {
         let sum = now.sum.and(chunk, pairs.len());
         let is_kept = self.overlay.dirty_bytes() < UNWRITTEN_MAX;
         for (key, value) in pairs {
+            if *now.keeps_feed && is_feed_setting(&key) {
+                continue;
+            }
             let entity = keys::parse_entity(&key);
             self.overlay.replicated().put(key, value);
             if let Some(entity) = entity {
@@ -323,7 +332,10 @@ impl AppliedState {
     }
 
     fn open_restored(&mut self, now: Restoring) -> Result<Outcome, Error> {
-        let Restoring { backup, cluster, head, .. } = now;
+        let Restoring { backup, cluster, head, keeps_feed, .. } = now;
+        if *keeps_feed {
+            self.restart_feed(backup.0 as u64)?;
+        }
         (self.meta.next_effect, self.meta.next_timer) = (head.effects, head.timers);
         let past = Restored::after(backup, cluster, head);
         self.overlay.replicated().put(keys::ORIGINS, encode(&past)?);
@@ -345,7 +357,7 @@ impl AppliedState {
     }
 
     /// Returns `Done` when nothing is left, and `Changed` while there is more.
-    fn clear(&mut self, limit: usize) -> Result<Outcome, Error> {
+    fn clear(&mut self, limit: usize, keeps_feed: bool) -> Result<Outcome, Error> {
         self.entities.clear();
         self.unlisted = lists::Unlisted::default();
         let mut left = limit;
@@ -354,6 +366,9 @@ impl AppliedState {
             while left > 0
                 && let Some((key, _)) = rows.next(&self.overlay)?
             {
+                if keeps_feed && is_feed_setting(&key) {
+                    continue;
+                }
                 left -= 1;
                 if let Some((entity, sequence)) = keys::parse_history(&key) {
                     self.overlay.detach_from(&entity, sequence)?;
@@ -387,7 +402,7 @@ impl AppliedState {
 
     /// The result that a `Begin` would have now.
     pub fn probe(&mut self, backup: BackupId) -> Result<Outcome, Error> {
-        let is_empty = self.is_empty()?;
+        let is_empty = self.is_empty(Ignored::LeasesAndFeed)?;
         Ok(match (&self.restores.now, &self.restores.past) {
             (Some(_), _) => Outcome::Done,
             (None, Some(past)) if past.backup == backup => Outcome::Duplicate,
