@@ -407,6 +407,20 @@ fn only_an_empty_shard_begins() {
 }
 
 #[test]
+fn only_the_item_of_format_6_begins_beside_the_feed() {
+    let (head, _) = example();
+    for entity_type in [keys::FEED_SETTINGS_TYPE, keys::CURSOR_TYPE] {
+        let mut state = open(&disk());
+        let event = keys::history(&EntityKey::unchecked(entity_type, "a"), 1);
+        state.overlay.replicated().put(event, Bytes::new());
+        let released = Restore::Begin { cluster: CLUSTER, head: head.clone() };
+        assert_eq!(step(&mut state, BACKUP, released), Outcome::Declined(Declined::NotEmpty));
+        let begin = Item::BeginRestore { backup: BACKUP, cluster: CLUSTER, head: head.clone() };
+        assert_eq!(state.apply(begin).expect("it applies"), Outcome::Done);
+    }
+}
+
+#[test]
 fn nothing_else_is_done_while_it_is_restored() {
     let (head, chunks) = example();
     let mut state = open(&disk());
