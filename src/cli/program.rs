@@ -84,7 +84,7 @@ impl Program {
     }
 
     /// Adds routes to those of each node. Yours come first, and `http.tokens` do not protect them, as with
-    /// [`Cluster::serve`]. Several calls add up.
+    /// [`Cluster::serve`]. The node's metrics count their requests. Several calls add up.
     pub fn routes(mut self, routes: impl FnOnce(Cluster) -> Router + 'static) -> Self {
         self.routes.0.push(Box::new(routes));
         self
@@ -155,7 +155,7 @@ impl Routes {
     /// The app's routes around those of the node.
     pub fn router(self, cluster: &Cluster) -> Router {
         match self.0.into_iter().map(|routes| routes(cluster.clone())).reduce(Router::merge) {
-            Some(own) => cluster.router_around(own),
+            Some(own) => cluster.router_around(quorate_http::__private::counted(own)),
             None => cluster.whole_router(),
         }
     }
@@ -220,6 +220,8 @@ mod tests {
             let request = Request::get(path).body(Body::empty()).expect("a request");
             assert_eq!(router.clone().oneshot(request).await.expect("infallible").status(), 200, "{path}");
         }
+        let metrics = quorate_telemetry::metrics().render();
+        assert!(metrics.contains(r#"quorate_http_requests_total{route="/second",status="200"} 1"#), "{metrics}");
         cluster.shutdown().await;
     }
 }

@@ -12,7 +12,7 @@ the same schedule.
   quorate chaos                                      kill, pause and partition for one minute
   quorate chaos --faults all --duration 3m --nodes 5
   quorate chaos --plan cluster-config/chaos/disks.toml
-  quorate chaos --load ./load.sh --worker 'quorate-worker tasks:app' --check ./check.sh
+  quorate chaos --load ./load.sh --worker ./worker.sh --check ./check.sh
 A shell runs your commands, with the addresses of all nodes in QUORATE_URL, separated by commas.
 Faults: kill kill-owner kill-all pause suspend partition partition-one-way partition-partial loss
   delay reorder duplicate reset slow-disk full-disk nearly-full-disk failed-fsync torn-write

@@ -259,6 +259,23 @@ fn render_problem(response: &mut Response, trace: &Trace, has_key: bool) {
     *response.body_mut() = Body::from(body_text(&body, raw.as_ref()));
 }
 
+/// Lets the metrics of requests also count these routes, which are outside of the middleware.
+pub fn counted(routes: Router) -> Router {
+    if !routes.has_routes() {
+        return routes;
+    }
+    routes.route_layer(layer_fn(|mut next: Route| {
+        service_fn(move |request: Request| {
+            let started = Instant::now();
+            let route = request.extensions().get::<MatchedPath>().cloned();
+            next.call(request).map(move |Ok(response)| {
+                count(route.as_ref(), response.status(), started);
+                Ok::<_, Infallible>(response)
+            })
+        })
+    }))
+}
+
 /// Counts by the route's template and not by its path, so that no client can create new time series.
 fn count(route: Option<&MatchedPath>, status: StatusCode, started: Instant) {
     let route = route.map_or("(none)", MatchedPath::as_str);
