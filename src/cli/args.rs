@@ -2,7 +2,7 @@
 
 use super::{Failure, credentials::Credentials};
 use crate::config::Override;
-use clap::{ArgAction, ArgMatches, Subcommand, ValueEnum};
+use clap::{ArgAction, ArgMatches, Subcommand};
 use std::{path::PathBuf, time::Duration};
 
 /// Commands that an included app adds to the program.
