@@ -49,8 +49,8 @@ async fn node_from_init_takes_backups_shows_its_version_and_survives_sighup() {
     let [_, _, high, low] = std::process::id().to_be_bytes();
     let host = format!("127.93.{high}.{}", low.clamp(1, 254));
     let store = format!("backup.to={}", dir.path().join("backups").display());
-    let init = ["init", "site", "--node", &format!("n1={host}"), "--set", &store, "--set", "http.drain_delay=0s"];
-    let steps = stdout(run(dir.path(), &init));
+    let settings = ["--set", &store, "--set", "backup.every=1s", "--set", "http.drain_delay=0s"];
+    let steps = stdout(run(dir.path(), &[&["init", "site", "--node", &format!("n1={host}")][..], &settings].concat()));
     assert!(steps.contains("booking node --config n1/node.toml") && !steps.contains("quorate"), "{steps}");
     for file in ["n1/booking.service", "n1/node.toml", "admin/env", "cluster.toml"] {
         let text = fs::read_to_string(dir.path().join("site").join(file)).expect(file);
