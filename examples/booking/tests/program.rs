@@ -35,6 +35,14 @@ fn every_seat_is_paid_once_although_nodes_are_killed() {
 }
 
 #[test]
+fn chaos_without_a_load_asks_for_one() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let output = run(dir.path(), &["chaos", "--network", "proxy"]);
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && error.contains("--load COMMAND"), "{error}");
+}
+
+#[test]
 fn hints_name_the_app() {
     let closed = TcpListener::bind("127.0.0.1:0").and_then(|port| port.local_addr()).expect("an address");
     let output = run(Path::new("."), &["status", "--url", &format!("http://{closed}")]);
