@@ -15,10 +15,10 @@ const LETTERS: &str = "/admin/v1/dead-letters";
 const ERROR_SHOWN_MAX: usize = 60;
 
 /// `quorate jobs`
-pub(super) async fn jobs(args: &List, has_queues: bool) -> Result<(), Failure> {
+pub(super) async fn jobs(args: &List) -> Result<(), Failure> {
     // Nodes of every release have this path.
     show_page(args, "/admin/v1/tasks", "", render_tasks).await?;
-    if has_queues && !args.operator.json {
+    if cfg!(feature = "work") && !args.operator.json {
         output::note("these are the jobs of entities; `quorate queues` shows the tasks of queues");
     }
     Ok(())

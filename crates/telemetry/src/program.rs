@@ -3,6 +3,10 @@
 use std::sync::OnceLock;
 
 const DEFAULT_NAME: &str = "quorate";
+/// The marks with which our texts begin a command.
+const QUOTES: [&str; 3] = ["`", "“", "<code>"];
+/// An app's program lacks these commands of the included apps, so they keep their name.
+const ONLY_IN_QUORATE: [&str; 8] = ["bench", "demo", "documents", "erase", "mirror", "queues", "reconcile", "sagas"];
 
 static NAME: OnceLock<String> = OnceLock::new();
 
@@ -22,8 +26,15 @@ pub fn named(text: &str) -> String {
 }
 
 fn with_name(text: &str, name: &str) -> String {
-    let commands = ["`quorate ", "`quorate`", "“quorate ", "<code>quorate "];
-    commands.iter().fold(text.to_owned(), |text, command| text.replace(command, &command.replace(DEFAULT_NAME, name)))
+    let mut parts = text.split(DEFAULT_NAME);
+    let mut named = parts.next().unwrap_or_default().to_owned();
+    for after in parts {
+        let is_command = QUOTES.iter().any(|quote| named.ends_with(quote)) && after.starts_with([' ', '`']);
+        let is_only_in_quorate = ONLY_IN_QUORATE.iter().any(|command| after.trim_start().starts_with(command));
+        named += if is_command && !is_only_in_quorate { name } else { DEFAULT_NAME };
+        named += after;
+    }
+    named
 }
 
 #[cfg(test)]
@@ -32,10 +43,10 @@ mod tests {
 
     #[test]
     fn only_quoted_commands_get_the_name() {
-        let text = "`quorate status` reads `quorate_up` in /etc/quorate for quorate and `quorate`";
+        let text = "`quorate status` reads `quorate_up` in /etc/quorate for `quorate queues` and `quorate`";
         assert_eq!(
             with_name(text, "tickets"),
-            "`tickets status` reads `quorate_up` in /etc/quorate for quorate and `tickets`"
+            "`tickets status` reads `quorate_up` in /etc/quorate for `quorate queues` and `tickets`"
         );
     }
 }

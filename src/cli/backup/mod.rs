@@ -129,17 +129,25 @@ pub(super) async fn restore(args: &args::Restore) -> Result<(), Failure> {
     if summary.contents.pairs == 0 {
         output::note("warning: the backup is empty: its cluster had no data");
     }
-    if repeated.is_none() {
+    // Only the included apps have erasures.
+    if repeated.is_none() && cfg!(any(feature = "shop", feature = "work")) {
         output::note(
             "people who were erased after this backup are back: to erase them again, repeat the command with \
              --erasures STORE, the old cluster's `backup.to`",
         );
     }
+    let taken_at = summary.taken_at();
+    let advice = if cfg!(feature = "shop") {
+        format!(
+            "find the charges and refunds since then before clients come back. With Stripe, run `quorate reconcile \
+             --since {taken_at} --apply`"
+        )
+    } else {
+        "find out what your app has done in other systems since then".to_owned()
+    };
     output::note(&format!(
-        "changes after {taken_at} are not in the backup: unless its cluster was held, find the charges and refunds \
-         since then before clients come back. With Stripe, run `quorate reconcile --since {taken_at} --apply` \
-         (docs/operate/backup.md, \"After a restore\")",
-        taken_at = summary.taken_at()
+        "changes after {taken_at} are not in the backup: unless its cluster was held, {advice} (docs/operate/backup.md, \
+         \"After a restore\")"
     ));
     Ok(())
 }
