@@ -281,7 +281,7 @@ impl Scheduler {
             self.work.merge(&merge.merging, if frees_space { room.to_free_bytes } else { room.free_bytes })?;
         let is_long = self.left_bytes(&merge) > LONG_PURGE_PIECES * self.work.store.piece_bytes_min();
         let did = match merge.reason {
-            _ if self.is_behind => Did::UrgentWork,
+            _ if self.is_behind || self.work.space.is_outgrowing_merges() => Did::UrgentWork,
             Reason::Purge if is_long => Did::LongPurge,
             _ if !self.purges.is_empty() => Did::UrgentWork,
             _ => Did::Merge,
