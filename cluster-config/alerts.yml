@@ -161,7 +161,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "An entity or a hosted actor of the type {{ $labels.name }} has failed"
+          summary: "An entity, a hosted actor or a consumer of the type {{ $labels.name }} has failed"
           runbook: docs/operate/operations.md#quorateactorsfailing
 
       - alert: QuorateDeadLetters

@@ -38,8 +38,8 @@ pub(super) enum Command {
     Grow(super::grow::Grow),
     /// Show one entity (its owner, version and state), stop it, or resume it
     Entity(Entity),
-    /// List the hosted actors and the entities that have failed, with their restarts and errors
-    Actors(Actors),
+    /// List the hosted actors, the consumers and the entities that have failed, or restart an actor
+    Actors(super::actors::Actors),
     /// List the entities' jobs that have not ended (not the tasks of queues)
     #[command(visible_alias = "tasks")]
     Jobs(List),
@@ -307,15 +307,6 @@ pub(super) struct List {
     pub starting_after: Option<String>,
     #[command(flatten)]
     pub operator: Operator,
-}
-
-#[derive(Debug, clap::Args)]
-pub(super) struct Actors {
-    /// List only those that have failed in the last hour
-    #[arg(long)]
-    pub failed: bool,
-    #[command(flatten)]
-    pub list: List,
 }
 
 #[derive(Debug, clap::Args)]

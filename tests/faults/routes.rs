@@ -127,6 +127,8 @@ const TABLE: &[Line] = &[
     ("GET /admin/v1/entities/{type}/{id}", Of::Confirmed, "", 200),
     ("POST /admin/v1/entities/{type}/{id}/stop", Of::Confirmed, "{}", 200),
     ("POST /admin/v1/entities/{type}/{id}/resume", Of::Confirmed, "{}", 200),
+    // The command hosts no actor. tests/it/actors/supervision.rs covers the success case.
+    ("POST /admin/v1/actors/{name}/{id}/restart", Of::Nothing, "{}", 404),
     ("GET /admin/v1/receipts/{receipt}", Of::Nothing, "", 200),
     // Refused because fault injection is disabled.
     ("GET /admin/v1/faults", Of::Nothing, "", 403),

@@ -54,7 +54,7 @@ pub mod __private {
         config::{added::AddedKeys, sections::warn_of_loopback},
         features::{Feature, NotUpgraded},
         owner::{
-            failures::{ActorKind, ActorQuery, ActorState, ActorStatus},
+            failures::{ActorKind, ActorLine, ActorQuery, ActorState, ActorStatus},
             services::IndexReader,
         },
         replica::{lists::IndexRow, registry::reading::StateReading},

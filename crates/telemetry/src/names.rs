@@ -52,14 +52,17 @@ declare! {
     pub const COMMANDS_HELD_BACK: &str = "quorate_commands_held_back_total", counter();
     /// Calls of an app's code that ran for more than 250 ms.
     /// `kind` is `decide`, `job`, `rebuild`, `evolve`, `rows` or `check`, and `type` is the type of the entity. The log
-    /// line `an entity is slow` names the entity.
+    /// line `an entity is slow` names the entity. For a hosted actor or a consumer, `kind` is `actor` or `consumer`, and
+    /// the log line says that it `blocks its thread`.
     pub const SLOW_CALLS: &str = "quorate_slow_calls_total", counter(kind, type);
     /// Panics in an app's code and in the node's background work.
-    /// `kind` is the function of an entity, `job`, `service`, `owner_service`, `route`, or `task` for the node's own
-    /// work. `name` is the entity type, the handler or the service. See docs/operate/operations.md#panics.
+    /// `kind` is the function of an entity, `job`, `service`, `owner_service`, `consumer`, `route`, or `task` for the
+    /// node's own work. `name` is the entity type, the handler or the service.
+    /// See docs/operate/operations.md#panics.
     pub const PANICS: &str = "quorate_panics_total", counter(kind, name);
-    /// Failures after which an entity or a hosted actor is restarted.
-    /// `kind` is `entity` or `hosted`, and `name` is the type. `quorate actors --failed` shows the ids and the errors.
+    /// Failures after which an entity, a hosted actor or a consumer is restarted.
+    /// `kind` is `entity`, `hosted` or `consumer`, and `name` is the type. `quorate actors --failed` shows the ids and the
+    /// errors.
     pub const ACTOR_RESTARTS: &str = "quorate_actor_restarts_total", counter(kind, name);
 
     // Shards and replication

@@ -251,6 +251,7 @@ async fn bad_options_prevent_the_start() {
         (with(Hosting::always((0..1025).map(|id| id.to_string()))), "at most 1024"),
         (with(Hosting::always(["a"]).lease(Duration::ZERO)), "the lease"),
         (with(Hosting::on_demand().backoff(HOUR, Duration::ZERO)), "the backoff"),
+        (with(Hosting::on_demand().stop_timeout(HOUR * 2)), "`stop_timeout`"),
         (with_clerk(with(Hosting::on_demand()), Hosting::on_demand(), &log), "twice"),
     ] {
         let error = builder.start().await.err().unwrap().to_string();

@@ -1,10 +1,14 @@
 //! An app's own code in the cluster: hosted actors, services, watchers and consumers, and their failures.
 
 mod consumers;
+mod desk;
 mod failures;
 mod hosted;
+mod requests;
 mod restores;
 mod services;
+mod stops;
+mod supervision;
 mod watchers;
 mod websockets;
 

@@ -40,8 +40,10 @@ async fn posts(shop: &Shop) -> Vec<String> {
     // Faults and their keys are local to a node. Leaving has separate tests. A backup changes nothing, and a restore is
     // identified by its file. Stripe's events have no keys, and only an unknown payment can be settled: stripe.rs repeats
     // both. Leases and commits of runs store no answers: work/runs/workflows.rs repeats them. A reconciliation stores
-    // none either, and records nothing twice: stripe/reconcile.rs repeats it.
+    // none either, and records nothing twice: stripe/reconcile.rs repeats it. The shop has no hosted actor to restart:
+    // tests/it/actors/supervision.rs repeats that.
     let elsewhere = [
+        "/admin/v1/actors/{name}/{id}/restart",
         "/admin/v1/faults",
         "/admin/v1/members/{name}/leave",
         "/admin/v1/backup",

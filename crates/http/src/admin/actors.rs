@@ -1,30 +1,35 @@
-//! The route that shows hosted actors, and the entities that have failed.
+//! The routes that show hosted actors, consumers and the entities that have failed, and that restart an actor.
 
 use crate::{
     api::{
         Api,
-        extract::{Params, invalid},
+        change::OptionalChange,
+        extract::{Nothing, Params, invalid},
         problem::Problem,
         reply::List,
-        schemas::{PageParams, ProblemResponse},
+        schemas::{KeyHeader, PageParams, ProblemResponse},
         time::rfc3339,
     },
     routes,
     routes::Routes,
 };
-use axum::{Json, extract::State, http::Uri};
+use axum::{
+    Json,
+    extract::{Path, State},
+    http::Uri,
+};
 use quorate_runtime::{
-    __private::{ActorKind, ActorQuery, ActorState, ActorStatus},
+    __private::{ActorKind, ActorLine, ActorQuery, ActorState, ActorStatus},
     cluster::MemberStatus,
 };
 use serde::Serialize;
 use utoipa::ToSchema;
 
 pub fn routes() -> Routes {
-    routes![actors]
+    routes![actors, restart]
 }
 
-/// A hosted actor, or an entity that has failed.
+/// A hosted actor, a consumer in one shard, or an entity that has failed.
 #[derive(Serialize, ToSchema)]
 #[schema(as = SupervisedActor)]
 pub struct ActorView {
@@ -33,10 +38,11 @@ pub struct ActorView {
     key: String,
     /// The name of its type.
     name: String,
+    /// For a consumer, the number of the shard.
     id: String,
     #[schema(inline)]
     kind: ActorKind,
-    /// An actor is also `starting` while it waits for its lease.
+    /// An actor is also `starting` while it waits for its lease, or for the end of its last instance.
     #[schema(inline)]
     state: ActorState,
     /// The name of the node that runs it.
@@ -46,12 +52,25 @@ pub struct ActorView {
     fence: Option<u64>,
     /// Number of its failures at the present owner of its shard. It returns to 0 an hour after the last one.
     restarts: u64,
+    /// Its last failure. It also says if the actor hangs, or has blocked its thread.
     last_error: Option<String>,
     #[schema(format = DateTime)]
     failed_at: Option<String>,
+    /// The age of a hosted actor's oldest request that has not ended, in milliseconds.
+    oldest_request_ms: Option<u64>,
+    /// The age of the oldest change that a consumer has not handled, in milliseconds.
+    lag_ms: Option<u64>,
 }
 
-/// List the hosted actors, and the entities that have failed in the last hour.
+/// A hosted actor whose instance was killed.
+#[derive(Serialize, ToSchema)]
+pub struct RestartedActor {
+    /// The name and the id.
+    #[schema(example = "market/main")]
+    key: String,
+}
+
+/// List the hosted actors, the consumers, and the entities that have failed in the last hour.
 ///
 /// Sorted by name and id, from the owners of all shards.
 #[utoipa::path(
@@ -78,8 +97,37 @@ pub async fn actors(State(api): State<Api>, uri: Uri) -> Result<Json<List<ActorV
     Ok(Json(List { data, has_more: page.has_more }))
 }
 
-fn view(actor: ActorStatus, members: &[MemberStatus]) -> ActorView {
-    let ActorStatus { key, kind, state, node, shard, fence, failure } = actor;
+/// Restart a hosted actor.
+///
+/// Its instance is killed without `post_stop`, so the requests that it has begun get no reply. The others go to the next
+/// instance, which starts without a pause. Only the present owner of its shard remembers the idempotency key.
+#[utoipa::path(
+    post, operation_id = "restart_supervised_actor", path = "/admin/v1/actors/{name}/{id}/restart", tag = "administration",
+    params(
+        ("name" = String, Path, description = "The name of the actor's type", example = "market"),
+        ("id" = String, Path, description = "The actor's id", example = "main"),
+        KeyHeader,
+    ),
+    request_body(content = Option<Nothing>, example = json!({})),
+    responses(
+        (status = 200, description = "The instance is killed", body = RestartedActor),
+        (status = 404, response = ProblemResponse),
+    )
+)]
+pub async fn restart(
+    Path((name, id)): Path<(String, String)>,
+    OptionalChange(change): OptionalChange<Nothing>,
+) -> Result<Json<RestartedActor>, Problem> {
+    change.conditions.refuse_version("an actor has no version")?;
+    let key = format!("{name}/{id}");
+    if !change.api.cluster.restart_actor(&name, &id, change.ask_options().idempotency).await? {
+        return Err(Problem::not_found("hosted actor", &key));
+    }
+    Ok(Json(RestartedActor { key }))
+}
+
+fn view(line: ActorLine, members: &[MemberStatus]) -> ActorView {
+    let ActorStatus { key, kind, state, node, shard, fence, failure } = line.status;
     let member = members.iter().find(|member| member.node == node);
     ActorView {
         key: key.to_string(),
@@ -93,5 +141,7 @@ fn view(actor: ActorStatus, members: &[MemberStatus]) -> ActorView {
         restarts: failure.as_ref().map_or(0, |failure| failure.count),
         failed_at: failure.as_ref().map(|failure| rfc3339(failure.at_ms)),
         last_error: failure.map(|failure| failure.error),
+        oldest_request_ms: line.oldest_request_ms,
+        lag_ms: line.lag_ms,
     }
 }

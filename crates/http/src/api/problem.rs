@@ -158,7 +158,10 @@ impl Problem {
             }
             U::OutcomeUnknown { shard } => Self::new(
                 Code::OutcomeUnknown,
-                format!("the owner of shard {shard} was lost or too slow; retry with the same Idempotency-Key"),
+                format!(
+                    "shard {shard} has not replied in time, or a hosted actor has failed on the request; retry with \
+                     the same Idempotency-Key"
+                ),
             )
             .retry_after(1),
             U::Overloaded { limit } => {

@@ -3,13 +3,16 @@
 use super::{Builder, Cluster, Page};
 use crate::{
     admission,
+    catalog::Layout,
     owner::{
         Answer, Ask,
-        failures::{ActorKind, ActorQuery, ActorStatus},
-        hosted::{self, ActorAsk, Hosted, HostedType, Hosting, Typed},
+        failures::{ActorKind, ActorLine, ActorQuery},
+        hosted::{self, ActorAsk, Awaited, Hosted, HostedAnswer, HostedAsk, HostedType, Hosting, Typed},
     },
-    request::Unavailable,
+    request::{Idempotency, Unavailable},
+    routing::Router,
 };
+use bytes::Bytes;
 use futures::future::try_join_all;
 use quorate_entity::{EntityKey, ShardId, codec};
 use std::{marker::PhantomData, sync::Arc, time::Duration};
@@ -44,6 +47,24 @@ impl<A: Hosted> HostedRef<A> {
     /// [`Unavailable::OutcomeUnknown`] if the actor may have got the request, but no reply has come. After every other
     /// error, it has not got it.
     pub async fn ask(&self, request: A::Request) -> Result<A::Reply, Unavailable> {
+        let reply = self.send(request, Awaited::Reply).await?;
+        codec::decode("reply", &reply).map_err(|error| {
+            tracing::error!(actor = A::NAME, %error, "an actor has replied, but this build cannot read the reply");
+            Unavailable::OutcomeUnknown { shard: ShardId::of(&self.id, self.cluster.shard_count().unwrap_or(1)) }
+        })
+    }
+
+    /// Sends a request, at most once, and returns when it is in the actor's mailbox. The reply is dropped.
+    ///
+    /// The request survives a restart of the actor and a planned stop of its node, but not a crash of that node.
+    ///
+    /// # Errors
+    /// As [`HostedRef::ask`].
+    pub async fn tell(&self, request: A::Request) -> Result<(), Unavailable> {
+        self.send(request, Awaited::Mailbox).await.map(drop)
+    }
+
+    async fn send(&self, request: A::Request, awaited: Awaited) -> Result<Bytes, Unavailable> {
         let invalid = |detail| Unavailable::Invalid { detail };
         EntityKey::check_id(&self.id).map_err(|error| invalid(error.to_string()))?;
         let request = hosted::encode("request", &request).map_err(|error| invalid(error.to_string()))?.into();
@@ -52,11 +73,7 @@ impl<A: Hosted> HostedRef<A> {
         // `Hosting::waiting_max` limits these requests, because their time is that of the app's own code.
         admission::note_begun();
         admission::begin_long_wait();
-        let reply = router.ask_actor(ask).await.map_err(|why| self.cluster.explain(A::NAME, why))?;
-        codec::decode("reply", &reply).map_err(|error| {
-            tracing::error!(actor = A::NAME, %error, "an actor has replied, but this build cannot read the reply");
-            Unavailable::OutcomeUnknown { shard: ShardId::of(&self.id, router.shards()) }
-        })
+        router.ask_actor(ask, awaited).await.map_err(|why| self.cluster.explain(A::NAME, &self.id, why))
     }
 }
 
@@ -66,29 +83,47 @@ impl Cluster {
         HostedRef { cluster: self.clone(), id: id.into().into(), timeout: TIMEOUT_DEFAULT, _actor: PhantomData }
     }
 
-    /// A page of the hosted actors and of the entities that have failed.
+    /// A page of the hosted actors, the consumers, and the entities that have failed.
     #[doc(hidden)]
-    pub async fn list_actors(&self, query: ActorQuery) -> Result<Page<ActorStatus>, Unavailable> {
+    pub async fn list_actors(&self, query: ActorQuery) -> Result<Page<ActorLine>, Unavailable> {
         let timeout = self.config().shard.command_timeout;
         let router = self.node().router(timeout).await?;
-        let ask = |shard| router.ask_shard(ShardId(shard), Ask::Actors(query.clone()), timeout);
-        let mut data = Vec::new();
-        for answer in router.over_all_shards(|shards| try_join_all((0..shards).map(ask))).await? {
-            let Answer::Actors(lines) = answer else { return Err(Unavailable::unexpected_reply()) };
-            data.extend(lines);
-        }
+        let ask = |shard| lines_of(&router, ShardId(shard), &query, timeout);
+        let mut data = router.over_all_shards(|shards| try_join_all((0..shards).map(ask))).await?.concat();
         query.cut(&mut data);
         let has_more = data.len() > query.limit;
         data.truncate(query.limit);
         Ok(Page { data, has_more })
     }
 
-    /// Names a rollout as the cause of an error, if it is.
-    fn explain(&self, name: &str, why: Unavailable) -> Unavailable {
-        if matches!(why, Unavailable::UnknownType { .. }) && self.node().services.hosted.contains_key(name) {
-            return Unavailable::too_old_for_actor(name, "it is not registered there");
+    /// Kills the instance of a hosted actor, and lets the next one start. Returns `false` if there is no such actor.
+    #[doc(hidden)]
+    pub async fn restart_actor(
+        &self,
+        name: &str,
+        id: &str,
+        idempotency: Option<Idempotency>,
+    ) -> Result<bool, Unavailable> {
+        let key = EntityKey::unchecked(name, id);
+        let timeout = self.config().shard.command_timeout;
+        let router = self.node().router(timeout).await?;
+        let group = Box::new(|layout: Layout| layout.group(ShardId::of(id, layout.shards)));
+        match router.ask_owner(group, Ask::Hosted(HostedAsk::Restart { key, idempotency }), timeout).await? {
+            Answer::Hosted(HostedAnswer::Restarted(is_found)) => Ok(is_found),
+            _ => Err(Unavailable::unexpected_reply()),
         }
-        why
+    }
+
+    /// Names a rollout as the cause of an error, if it is.
+    fn explain(&self, name: &str, id: &str, why: Unavailable) -> Unavailable {
+        let Some(known) = self.node().services.hosted.get(name) else { return why };
+        if matches!(why, Unavailable::UnknownType { .. }) {
+            Unavailable::too_old_for_actor(name, "it is not registered there")
+        } else if known.allows(id) && why == Unavailable::no_such_id(name, id) {
+            Unavailable::too_old_for_actor(name, format!("the id `{id}` is not registered there"))
+        } else {
+            why
+        }
     }
 }
 
@@ -115,5 +150,23 @@ impl Builder {
             });
             extension.owner_services.hosted.insert(A::NAME, Arc::new(hosted));
         })
+    }
+}
+
+/// One shard's part of the operators' list.
+async fn lines_of(
+    router: &Router,
+    shard: ShardId,
+    query: &ActorQuery,
+    timeout: Duration,
+) -> Result<Vec<ActorLine>, Unavailable> {
+    let answer = match router.ask_shard(shard, Ask::Hosted(HostedAsk::List(query.clone())), timeout).await {
+        Err(why) if why.is_owner_too_old() => router.ask_shard(shard, Ask::Actors(query.clone()), timeout).await,
+        answer => answer,
+    };
+    match answer? {
+        Answer::Hosted(HostedAnswer::List(lines)) => Ok(lines),
+        Answer::Actors(statuses) => Ok(statuses.into_iter().map(ActorLine::from).collect()),
+        _ => Err(Unavailable::unexpected_reply()),
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! start: storage ─▶ links (introductions) ─▶ [bootstrap or rejoin] ─▶ groups ─▶ gossip ─▶ ready
-//! stop:  draining ─▶ services finish ─▶ hand leadership over ─▶ leave gossip ─▶ groups ─▶ links ─▶ storage
+//! stop:  draining ─▶ services finish ─▶ hand leadership over ─▶ actors finish ─▶ leave gossip ─▶ groups ─▶ links ─▶ storage
 //! ```
 //!
 //! The methods of [`Node`] change its phase and its membership. Every other background loop gets only the parts that it
@@ -66,7 +66,7 @@ use crate::{
     },
     clock::{Clock, ClusterClock},
     config::{Config, Settings},
-    owner::{Services, ShardHost, jobs::queues::Queues},
+    owner::{FINISH_MAX, Services, ShardHost, jobs::queues::Queues},
     replica::Registry,
     replication::{Group, PeerClient, heartbeats, quiet::Quiet},
     request::Unavailable,
@@ -345,7 +345,8 @@ impl Node {
         self.transport.refuse_protocols_below(identity.view.later.protocol.unwrap_or(0));
         let peers = PeerClient { transport: self.transport.clone(), cluster };
         let measure = growth::measure(self.config(), &self.storage);
-        let router = Router::new(me, peers.clone(), self.registry.clone(), Catalog::TYPE, measure);
+        let router =
+            Router::new(me, peers.clone(), self.registry.clone(), self.services.hosted.clone(), Catalog::TYPE, measure);
         router.set_routes(Routes::from(&identity.view));
         self.view.set(identity.view.clone());
         self.tokens.update(&identity.view);
@@ -547,7 +548,15 @@ impl Node {
             self.let_services_finish().await;
             if let Some(member) = self.member.get() {
                 leadership::drain(member).await;
+                if self.until_actors_have_left().await {
+                    // The node may have been elected again meanwhile.
+                    leadership::drain(member).await;
+                    self.until_actors_have_left().await;
+                }
+                join_all(member.router.hosts().iter().map(|host| host.finish_requests_to_actors())).await;
                 join_all(member.router.hosts().iter().map(|host| host.finish_work())).await;
+                // `post_stop` may ask the entities of a shard that is still here.
+                _ = tokio::time::timeout(FINISH_MAX, self.until_actors_have_left()).await;
                 // The services of a later session could not send commands, and their callers would get errors.
                 member.router.hosts().iter().for_each(|host| host.stop_serving());
                 join_all(self.services.hosted.values().map(|actors| actors.until_stopped())).await;

@@ -223,6 +223,8 @@ async fn step(member: &InCluster, host: &ShardHost) {
     match tokio::time::timeout(STEP_TIMEOUT, group.change_replicas(&replicas, term, is_there)).await {
         Ok(Ok(None)) if !group.is_settled_on(&replicas) => {}
         Ok(Ok(None)) if !wanted.is_on(group.me()) => hand_over(member, host, wanted).await,
+        // A member that leaves loses its links when its groups have settled, so its actors must finish first.
+        Ok(Ok(None)) if !member.router.hosted().is_empty() && host.awaits_actors() => {}
         Ok(Ok(None)) if view.moving.contains_key(&group.id()) => {
             // Only a node that still leads knows that no other node has changed the voters since.
             if group.read_barrier().await.is_ok() && host.leadership().term == term {

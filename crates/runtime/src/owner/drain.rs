@@ -8,8 +8,11 @@ use tokio::sync::watch;
 /// The longest wait for the requests in progress. New ones wait meanwhile, so it is below the timeout of a write.
 pub const DRAIN_MAX: Duration = Duration::from_millis(1_500);
 
-/// The longest wait for running jobs, then for the last work of services, and then for hosted actors.
+/// The longest wait for running jobs, and then for the last work of services.
 pub const FINISH_MAX: Duration = Duration::from_secs(3);
+
+/// The longest wait for hosted actors. A busy one finishes after the shard has left, because it may need the others.
+pub const ACTORS_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// One kind of work of a session, such as the requests to its services.
 #[derive(Clone, Default)]

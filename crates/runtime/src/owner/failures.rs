@@ -12,7 +12,7 @@ const ACTORS_MAX: usize = 256;
 /// Maximum number of commands of one entity that have a pause.
 const COMMANDS_MAX: usize = 16;
 /// An actor's failures are forgotten this long after the last one.
-const KEPT_MS: u64 = 3_600_000;
+pub(super) const KEPT_MS: u64 = 3_600_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -21,6 +21,8 @@ const KEPT_MS: u64 = 3_600_000;
 pub enum ActorKind {
     Entity,
     Hosted,
+    // Only protocol 6 has it.
+    Consumer,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +36,7 @@ pub enum ActorState {
     Stopped,
 }
 
-/// One line of the operators' list.
+/// The part of an [`ActorLine`] that protocol 5 has.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[doc(hidden)]
 pub struct ActorStatus {
@@ -45,6 +47,17 @@ pub struct ActorStatus {
     pub shard: ShardId,
     pub fence: Option<u64>,
     pub failure: Option<Failure>,
+}
+
+/// One line of the operators' list.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[doc(hidden)]
+pub struct ActorLine {
+    pub status: ActorStatus,
+    /// The age of a hosted actor's oldest request that has not ended.
+    pub oldest_request_ms: Option<u64>,
+    /// The age of the oldest change that a consumer has read, and has not handled.
+    pub lag_ms: Option<u64>,
 }
 
 /// A page of that list.
@@ -81,8 +94,26 @@ impl ActorKind {
         let kind = match self {
             Self::Entity => "entity",
             Self::Hosted => "hosted",
+            Self::Consumer => "consumer",
         };
         metrics::counter!(names::ACTOR_RESTARTS, "kind" => kind, "name" => name.to_owned())
+    }
+}
+
+impl From<ActorStatus> for ActorLine {
+    fn from(status: ActorStatus) -> Self {
+        Self { status, oldest_request_ms: None, lag_ms: None }
+    }
+}
+
+impl Failure {
+    /// Shows a problem, with its time, unless the last failure is later. A problem causes no restart, so it is not counted.
+    pub(super) fn latest(last: Option<Self>, problem: Option<(String, u64)>) -> Option<Self> {
+        let Some((error, at_ms)) = problem else { return last };
+        match last {
+            Some(last) if last.at_ms > at_ms => Some(last),
+            last => Some(Self { count: last.map_or(0, |last| last.count), error, at_ms }),
+        }
     }
 }
 
@@ -91,9 +122,11 @@ impl ActorQuery {
         (name, id) > (self.after.0.as_str(), self.after.1.as_str())
     }
 
-    /// Sorts the lines, and keeps one more than the limit, which shows that there is another page.
-    pub(crate) fn cut(&self, lines: &mut Vec<ActorStatus>) {
-        lines.sort_by(|a, b| (&a.key.entity_type, &a.key.id).cmp(&(&b.key.entity_type, &b.key.id)));
+    /// Sorts the lines of this page, and keeps one more than the limit, which shows that there is another page.
+    pub(crate) fn cut(&self, lines: &mut Vec<ActorLine>) {
+        lines.retain(|line| self.includes(&line.status.key.entity_type, &line.status.key.id));
+        lines.retain(|line| !self.only_failed || line.status.failure.is_some());
+        lines.sort_by_cached_key(|line| (line.status.key.entity_type.clone(), line.status.key.id.clone()));
         lines.truncate(self.limit.saturating_add(1));
     }
 }

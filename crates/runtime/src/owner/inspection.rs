@@ -8,7 +8,7 @@ use super::{
     feed::messages::{FeedAnswer, FeedAsk},
     hold::{HoldAnswer, HoldAsk},
     host::ShardHost,
-    hosted::ActorAsk,
+    hosted::{ActorAsk, Awaited, HostedAnswer, HostedAsk},
     jobs,
     moving::{MoveAnswer, MoveAsk, Resources},
     services::NoReply,
@@ -206,6 +206,8 @@ pub enum Ask {
         cluster: ClusterId,
         head: ShardHead,
     },
+    /// Another question about hosted actors. Needs protocol 6.
+    Hosted(HostedAsk),
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -240,6 +242,7 @@ pub enum Answer {
     Resources(Option<Resources>),
     TellsDoneBelow(u64),
     Actors(Vec<ActorStatus>),
+    Hosted(HostedAnswer),
 }
 
 /// Handles a request as the owner.
@@ -272,6 +275,7 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
         | Ask::BeginRestore { .. }
         | Ask::Service { .. }
         | Ask::Hold(_)
+        | Ask::Hosted(_)
         | Ask::Feed(_)
         | Ask::HandOver { .. }
         | Ask::Compare(_)
@@ -466,7 +470,8 @@ impl ShardHost {
                 return Box::pin(self.begin_restore(backup, cluster, head)).await;
             }
             Ask::Service { name, request } => return self.ask_service(&name, request).await,
-            Ask::Actor(ask) => return Box::pin(self.ask_actor(&ask)).await,
+            Ask::Actor(ask) => return Box::pin(self.ask_actor(&ask, Awaited::Reply)).await,
+            Ask::Hosted(ask) => return Box::pin(self.ask_hosted(ask)).await,
             Ask::Hold(ask) => return Box::pin(self.ask_hold(ask)).await,
             Ask::RestoreChunks { backup, chunks } => return Box::pin(self.restore_chunks(backup, chunks)).await,
             Ask::Feed(ask) => return Box::pin(self.ask_feed(ask)).await,

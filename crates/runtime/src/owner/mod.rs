@@ -13,6 +13,7 @@
 pub mod actor;
 mod bulk_writes;
 pub mod comparison;
+pub mod consumers;
 pub mod cut;
 mod drain;
 pub mod failures;

@@ -1,12 +1,12 @@
 //! [`OtherShards`]: the access of a shard's owner to the rest of the cluster.
 
-use super::{Answer, Ask};
+use super::{Answer, Ask, ShardRequest, hosted::ActorAsk};
 use crate::{
     catalog::Layouts,
     request::{CommandReply, CommandRequest, TellBatch, Unavailable},
 };
 use futures::future::BoxFuture;
-use quorate_entity::{ClusterId, EntityKey, GroupId};
+use quorate_entity::{ClusterId, EntityKey, GroupId, NodeId};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -28,6 +28,15 @@ pub trait OtherShards: Send + Sync {
 
     /// Sends a request to the owner of a group. Tries for at most `timeout`.
     fn ask(&self, group: GroupId, ask: Ask, timeout: Duration) -> BoxFuture<'_, Result<Answer, Unavailable>>;
+
+    /// This node, and the linked ones that can name their hosted actors that are stopping.
+    fn hosting_nodes(&self) -> Vec<NodeId>;
+
+    /// Sends a request to one node. `None` if it does not answer within `timeout`.
+    fn ask_node(&self, node: NodeId, request: ShardRequest, timeout: Duration) -> BoxFuture<'_, Option<Answer>>;
+
+    /// Puts a request into the mailbox of a hosted actor, at most once.
+    fn tell_actor(&self, ask: ActorAsk) -> BoxFuture<'_, Result<(), Unavailable>>;
 
     /// Sends a command to its entity and waits for the reply, for at most `timeout`.
     fn command(&self, request: CommandRequest, timeout: Duration) -> BoxFuture<'_, CommandReply>;

@@ -15,6 +15,7 @@ pub use indexes::IndexReader;
 pub use supervisor::{NoReply, OpenServices, Services};
 
 use super::{
+    consumers::ConsumerReport,
     gauges::ShardGauge,
     inspection::{Answer, discard_letters},
     session::Session,
@@ -140,6 +141,11 @@ impl OwnedShard {
     pub(crate) async fn finishing<T>(&self, step: impl Future<Output = T>) -> T {
         let _busy = self.0.last_work.begin_after_drain().await;
         step.await
+    }
+
+    /// Shows a consumer in the operators' list.
+    pub(crate) fn report_consumer(&self, name: &str) -> ConsumerReport {
+        ConsumerReport::new(self.0.clone(), name)
     }
 
     /// The metric `name` of this shard.

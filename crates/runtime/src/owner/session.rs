@@ -4,7 +4,8 @@ use super::{
     OtherShards,
     actor::InFlight,
     bulk_writes,
-    drain::{Counted, DRAIN_MAX, FINISH_MAX, InProgress},
+    consumers::Consumers,
+    drain::{ACTORS_WAIT_MAX, Counted, DRAIN_MAX, FINISH_MAX, InProgress},
     feed::{self, OwnedFeed},
     gauges,
     host::OwnerLost,
@@ -81,6 +82,7 @@ pub struct Session {
     /// Held during [`Session::finish_work`].
     finishing: tokio::sync::Mutex<()>,
     pub(super) actors: HostedActors,
+    pub(super) consumers: Consumers,
     lost: OwnerLost,
     admission: Arc<Semaphore>,
     /// Maximum size of the changes that wait for a checkpoint. Clients wait if there are more.
@@ -178,6 +180,7 @@ impl Session {
             running_actors: InProgress::default(),
             finishing: tokio::sync::Mutex::default(),
             actors: HostedActors::new(&services.hosted),
+            consumers: Consumers::default(),
             lost: lost.clone(),
         });
         if group_id != GroupId::CATALOG {
@@ -230,7 +233,8 @@ impl Session {
         let wait = if self.job_attempts.is_draining() { Duration::ZERO } else { FINISH_MAX };
         let jobs = self.job_attempts.drain();
         self.wait_for_jobs(wait, || !can_commit).await;
-        vec![jobs, self.last_work.drain_within(wait).await, self.running_actors.drain_within(wait).await]
+        let services = self.last_work.drain_within(wait).await;
+        vec![jobs, services, self.running_actors.drain_within(wait.min(ACTORS_WAIT_MAX)).await]
     }
 
     /// Keeps drains in force while the session is expected to end.

@@ -40,7 +40,9 @@ pub enum Unavailable {
         shard: ShardId,
     },
     /// The command was sent, but not answered in time: it may have taken effect. A retry with the same key is safe.
-    #[error("the outcome is unknown: the owner of shard {shard} was lost or too slow")]
+    #[error(
+        "the outcome is unknown: shard {shard} has not replied in time, or a hosted actor has failed on the request"
+    )]
     OutcomeUnknown {
         /// The shard that the command was sent to.
         shard: ShardId,

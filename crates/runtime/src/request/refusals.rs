@@ -120,11 +120,31 @@ impl Unavailable {
         Self::Overloaded { limit: "the work that the cluster can do in time".into() }
     }
 
-    pub(crate) fn actor_is_down(name: &str, id: &str) -> Self {
-        Reason::ActorIsDown.with(&format!(" {name}/{id}; `{} actors` shows its state", program::name()))
+    /// The error of an owner whose protocol lacks a request.
+    pub(crate) fn too_old_for_request() -> Self {
+        Reason::OwnerTooOld.with(" for this request")
     }
 
-    /// True if a hosted actor has not started in time, for example because it keeps failing. Nothing happened.
+    /// The error for an id that `Hosting::always` does not name. Callers compare this text: never change it.
+    pub(crate) fn no_such_id(name: &str, id: &str) -> Self {
+        Self::Invalid { detail: format!("`{id}` is not one of the ids of the actor `{name}`") }
+    }
+
+    /// The error for a limit of `Hosting`.
+    pub(crate) fn actor_limit(limit: &str, name: &str) -> Self {
+        Self::Overloaded { limit: format!("`{limit}` of the actor `{name}`") }
+    }
+
+    /// The error for a request that has waited in vain behind an actor's other messages.
+    pub(crate) fn actor_is_busy(key: impl Display) -> Self {
+        Self::Overloaded { limit: format!("the wait for the busy actor {key}") }
+    }
+
+    pub(crate) fn actor_is_down(key: impl Display, cause: &str) -> Self {
+        Reason::ActorIsDown.with(&format!(" {key}: {cause}"))
+    }
+
+    /// True if a hosted actor cannot start, or has not started in time. Nothing happened.
     pub fn is_actor_down(&self) -> bool {
         self.reason() == Some(Reason::ActorIsDown)
     }

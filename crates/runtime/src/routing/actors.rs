@@ -3,16 +3,19 @@
 use super::router::{Router, Target, pause};
 use crate::{
     clock::deadline_after,
-    owner::{Answer, Ask, ShardRequest, hosted::ActorAsk},
+    owner::{
+        Answer, Ask, ShardRequest,
+        hosted::{ActorAsk, Awaited, HostedAnswer, HostedAsk, stopping_actors},
+    },
     request::Unavailable,
 };
 use bytes::Bytes;
-use quorate_entity::ShardId;
+use quorate_entity::{NodeId, ShardId};
 use tokio::time::{Instant, timeout_at};
 
 impl Router {
-    /// Returns the encoded reply. It repeats the request only while that has certainly not reached the actor.
-    pub async fn ask_actor(&self, mut ask: ActorAsk) -> Result<Bytes, Unavailable> {
+    /// Returns the encoded reply, if that is awaited. It repeats the request only while that has certainly not reached the actor.
+    pub async fn ask_actor(&self, mut ask: ActorAsk, awaited: Awaited) -> Result<Bytes, Unavailable> {
         let deadline = deadline_after(ask.time_left);
         let mut attempt = 0;
         loop {
@@ -20,10 +23,13 @@ impl Router {
             let shard = ShardId::of(&ask.id, layout.shards);
             let group = layout.group(shard);
             let answer = if let Target::Here(host) = self.target(group, attempt) {
-                timeout_at(deadline, host.ask_actor(&ask)).await.unwrap_or(Answer::Unknown)
+                timeout_at(deadline, host.ask_actor(&ask, awaited)).await.unwrap_or(Answer::Unknown)
             } else {
-                let request = ShardRequest { group, ask: Ask::Actor(ask.clone()) };
-                Box::pin(self.try_ask(&request, attempt, deadline)).await
+                let ask = match awaited {
+                    Awaited::Reply => Ask::Actor(ask.clone()),
+                    Awaited::Mailbox => Ask::Hosted(HostedAsk::Tell(ask.clone())),
+                };
+                Box::pin(self.try_ask(&ShardRequest { group, ask }, attempt, deadline)).await
             };
             match answer {
                 Answer::Service(reply) => return Ok(reply),
@@ -37,5 +43,24 @@ impl Router {
             }
             ask.time_left = deadline.saturating_duration_since(Instant::now());
         }
+    }
+
+    /// This node, and the linked ones that know [`HostedAsk`].
+    pub(super) fn hosting_nodes(&self) -> Vec<NodeId> {
+        let links = self.peers().transport.links();
+        let links = links.borrow();
+        let linked = links.iter().filter(|(_, link)| link.up && link.version >= HostedAsk::SINCE);
+        linked.map(|(node, _)| *node).chain([self.me()]).collect()
+    }
+
+    /// The answer to [`HostedAsk::Stopping`]; `None` for any other request.
+    pub(super) fn stopping_actors(&self, request: &ShardRequest) -> Option<Answer> {
+        let Ask::Hosted(HostedAsk::Stopping { shards }) = request.ask else { return None };
+        Some(Answer::Hosted(HostedAnswer::Stopping(stopping_actors(self.hosted(), request.group.shard(), shards))))
+    }
+
+    /// True if the peer is known to speak a protocol without this question.
+    pub(super) fn is_too_old_for(&self, node: NodeId, ask: &Ask) -> bool {
+        matches!(ask, Ask::Hosted(_)) && (1..HostedAsk::SINCE).contains(&self.peers().version(node))
     }
 }

@@ -81,6 +81,9 @@ impl Router {
             if node != self.me() {
                 return self.send(node, Service::Shard, &request, deadline).await.ok();
             }
+            if let Some(answer) = self.stopping_actors(&request) {
+                return Some(answer);
+            }
             let host = self.host(request.group)?;
             let answer = Box::pin(async move { host.ask(request.ask).await });
             tokio::time::timeout_at(deadline, answer).await.ok()
@@ -120,6 +123,9 @@ impl Router {
                 let answer = tokio::time::timeout_at(deadline, host.ask(request.ask.clone())).await;
                 answer.unwrap_or(Answer::Unknown)
             }
+            Target::Node(node) if self.is_too_old_for(node, &request.ask) => {
+                Answer::Unavailable(Unavailable::too_old_for_request())
+            }
             Target::Node(node) => match self.send(node, Service::Shard, request, deadline).await {
                 Ok(answer) => answer,
                 Err(SendFailure::NotSent | SendFailure::Overloaded) => Answer::NotOwner { hint: None },
@@ -134,15 +140,19 @@ impl Router {
     /// Handles the request of the peer `from`. Never forwards it.
     pub async fn handle_ask(&self, from: NodeId, body: Bytes) -> Result<Bytes, String> {
         let request: ShardRequest = wire::decode("request", &body).map_err(|e| e.to_string())?;
+        if let Some(answer) = self.stopping_actors(&request) {
+            return wire::encode("reply", &answer).map(Bytes::from).map_err(|e| e.to_string());
+        }
         let answer = match self.host(request.group) {
             _ if matches!(request.ask, Ask::Replicas) => Answer::Replicas(self.replica_statuses()),
             _ if matches!(request.ask, Ask::Resources) => Answer::Resources(hand_off(|| self.measure())),
             Some(host) => {
                 // A service can wait for a long time. It must not give a task to a caller that no answer can reach.
-                let is_service = matches!(request.ask, Ask::Service { .. });
+                // Such a caller also frees its place at a hosted actor.
+                let may_wait = matches!(request.ask, Ask::Service { .. } | Ask::Actor(_));
                 tokio::select! {
                     biased;
-                    () = self.peers().link_lost(from), if is_service => Answer::Unknown,
+                    () = self.peers().link_lost(from), if may_wait => Answer::Unknown,
                     answer = host.ask(request.ask) => answer,
                 }
             }

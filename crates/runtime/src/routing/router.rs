@@ -8,7 +8,11 @@ use super::deadlines;
 use crate::{
     catalog::{Layout, Layouts, Placement, View},
     clock::deadline_after,
-    owner::{Answer, Ask, OtherShards, ShardHost, moving::Resources},
+    owner::{
+        Answer, Ask, OtherShards, ShardHost, ShardRequest,
+        hosted::{ActorAsk, Awaited, HostedTypes},
+        moving::Resources,
+    },
     replica::Registry,
     replication::{PeerClient, Service},
     request::{Cause, CommandReply, CommandRequest, Consistency, QueryReply, QueryRequest, TellBatch, Unavailable},
@@ -60,6 +64,7 @@ struct Inner {
     me: NodeId,
     peers: PeerClient,
     registry: Arc<Registry>,
+    hosted: HostedTypes,
     routes: RwLock<Routes>,
     /// A copy of the layouts in `routes`.
     layouts: watch::Sender<Layouts>,
@@ -86,6 +91,7 @@ impl Router {
         me: NodeId,
         peers: PeerClient,
         registry: Arc<Registry>,
+        hosted: HostedTypes,
         catalog_type: &'static str,
         measure: Measure,
     ) -> Self {
@@ -93,6 +99,7 @@ impl Router {
             me,
             peers,
             registry,
+            hosted,
             routes: RwLock::default(),
             layouts: watch::Sender::default(),
             grace_end: Mutex::default(),
@@ -110,6 +117,10 @@ impl Router {
 
     pub fn registry(&self) -> &Registry {
         &self.0.registry
+    }
+
+    pub fn hosted(&self) -> &HostedTypes {
+        &self.0.hosted
     }
 
     pub(super) fn peers(&self) -> &PeerClient {
@@ -547,6 +558,18 @@ impl OtherShards for Router {
 
     fn ask(&self, group: GroupId, ask: Ask, timeout: Duration) -> BoxFuture<'_, Result<Answer, Unavailable>> {
         self.ask_group(group, ask, timeout)
+    }
+
+    fn hosting_nodes(&self) -> Vec<NodeId> {
+        self.hosting_nodes()
+    }
+
+    fn ask_node(&self, node: NodeId, request: ShardRequest, timeout: Duration) -> BoxFuture<'_, Option<Answer>> {
+        self.ask_node(node, request, deadline_after(timeout))
+    }
+
+    fn tell_actor(&self, ask: ActorAsk) -> BoxFuture<'_, Result<(), Unavailable>> {
+        Box::pin(async move { self.ask_actor(ask, Awaited::Mailbox).await.map(drop) })
     }
 
     fn command(&self, request: CommandRequest, timeout: Duration) -> BoxFuture<'_, CommandReply> {

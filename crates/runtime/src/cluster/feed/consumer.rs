@@ -8,6 +8,7 @@
 //! cursor, or can compute it from that of an old shard.
 
 use super::{FeedCursor, FeedOptions};
+use crate::{cluster::ChangeKind, owner::consumers::ConsumerReport};
 use crate::{
     cluster::{AskError, AskOptions, Builder, Cluster, EntityRef, FeedChange, FeedError, NodeHandle, OwnedShard},
     replica::rows::keys::CURSOR_TYPE,
@@ -81,9 +82,9 @@ impl Entity for StoredCursor {
     }
 }
 
-/// It is only logged.
+/// It is only shown to operators.
 type Error = Box<dyn std::error::Error + Send + Sync>;
-type Handler = dyn Fn(Cluster, FeedBatch) -> BoxFuture<'static, Result<(), Error>> + Send + Sync;
+type Handler = dyn Fn(Cluster, FeedBatch) -> BoxFuture<'static, Result<(), String>> + Send + Sync;
 
 struct Consumer {
     name: String,
@@ -97,6 +98,7 @@ struct Reader<'a> {
     consumer: &'a Consumer,
     cluster: Cluster,
     shard: &'a OwnedShard,
+    report: &'a ConsumerReport,
 }
 
 impl Builder {
@@ -117,7 +119,7 @@ impl Builder {
             options: FeedOptions { types, wait: IDLE_WAIT, events: true, state: true, ..FeedOptions::default() },
             handler: Box::new(move |cluster, batch| {
                 let handled = handler(cluster, batch);
-                Box::pin(async move { handled.await.map_err(|error| error.to_string().into()) })
+                Box::pin(async move { handled.await.map_err(|error| error.to_string()) })
             }),
             log: Limited::new(),
         });
@@ -132,11 +134,13 @@ impl Builder {
 impl Consumer {
     async fn run(self: Arc<Self>, node: NodeHandle, shard: OwnedShard) {
         let mut backoff = Backoff::default();
+        let report = shard.report_consumer(&self.name);
         loop {
             shard.until_not_held().await;
             if let Some(cluster) = node.cluster() {
-                let reader = Reader { consumer: &self, cluster, shard: &shard };
+                let reader = Reader { consumer: &self, cluster, shard: &shard, report: &report };
                 let Err(error) = Box::pin(reader.follow(&mut backoff)).await;
+                report.waits_after(error.to_string());
                 if let Some(left_out) = self.log.admit() {
                     tracing::warn!(consumer = self.name, shard = %shard.id(), %error, left_out, "a consumer waits");
                 }
@@ -152,6 +156,7 @@ impl Reader<'_> {
         let feed = self.cluster.shard_feed(shard);
         let (mut cursor, mut version) = self.first_cursor().await?;
         let mut is_reset = false;
+        self.report.reads();
         loop {
             let page = match feed.read_until(&cursor, self.consumer.options.clone(), std::future::pending()).await {
                 Err(FeedError::Reset | FeedError::CursorExpired) if cursor != FeedCursor::snapshot() => {
@@ -166,11 +171,17 @@ impl Reader<'_> {
             let batch = FeedBatch { changes: page.data, shard, is_reset: std::mem::take(&mut is_reset) };
             let step = async {
                 if batch.is_reset || !batch.is_empty() {
-                    (self.consumer.handler)(self.cluster.clone(), batch).await?;
+                    let oldest = batch.iter().find(|change| change.kind != ChangeKind::Snapshot);
+                    let oldest_ms = oldest.map(|change| change.at_ms);
+                    let handler = async { (self.consumer.handler)(self.cluster.clone(), batch).await };
+                    self.report.handle(oldest_ms, handler).await?;
                 }
                 self.store(shard, &cursor, version).await.map_err(Error::from)
             };
             version = self.shard.finishing(step).await?;
+            if !page.has_more {
+                self.report.has_caught_up();
+            }
             *backoff = Backoff::default();
         }
     }

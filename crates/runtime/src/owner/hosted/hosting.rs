@@ -9,6 +9,7 @@ const IDS_MAX: usize = 1024;
 /// The name of the type and such an id must fit into the id of a lease.
 const ID_BYTES_MAX: usize = 190;
 const LEASES: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(3600);
+const STOP_TIMEOUT_MAX: Duration = Duration::from_secs(3600);
 
 /// Says when the actors of a type run, and how they are supervised. Use the same on every node.
 #[derive(Debug, Clone)]
@@ -20,6 +21,8 @@ pub struct Hosting {
     pub(super) idle: Duration,
     pub(super) backoff: Backoff,
     pub(super) lease: Duration,
+    /// `None` if the callers' timeouts decide.
+    pub(super) stop_timeout: Option<Duration>,
     pub(super) actors_max: usize,
     pub(super) waiting_max: usize,
 }
@@ -38,6 +41,7 @@ impl Hosting {
             idle: Duration::from_secs(120),
             backoff: Backoff::default(),
             lease: Duration::from_secs(5),
+            stop_timeout: None,
             actors_max: 250_000,
             waiting_max: 1024,
         }
@@ -48,7 +52,8 @@ impl Hosting {
         Self { idle, ..self }
     }
 
-    /// The pause before a restart doubles from `min` to `max`. The default is from 100 ms to 10 s.
+    /// The pause before a restart doubles from `min` to `max`, while instances fail before their first request. The default
+    /// is from 100 ms to 10 s.
     pub fn backoff(self, min: Duration, max: Duration) -> Self {
         Self { backoff: Backoff::between(min, max), ..self }
     }
@@ -57,6 +62,12 @@ impl Hosting {
     /// shard commits nothing for 40 to 60 % of this time.
     pub fn lease(self, lease: Duration) -> Self {
         Self { lease, ..self }
+    }
+
+    /// The time that an actor gets for its work at a planned stop, up to 1 hour. If it still handles a request after that,
+    /// it is killed. By default, a request that has begun gets as long as its caller waits, up to 25 s.
+    pub fn stop_timeout(self, time: Duration) -> Self {
+        Self { stop_timeout: Some(time), ..self }
     }
 
     /// Maximum number of actors of this type that start on demand on one node. The default is 250,000.
@@ -80,6 +91,8 @@ impl Hosting {
             Some("the backoff needs 0 < min <= max".into())
         } else if !LEASES.contains(&self.lease) {
             Some("the lease must be from 100 ms to 1 hour".into())
+        } else if self.stop_timeout > Some(STOP_TIMEOUT_MAX) {
+            Some("`stop_timeout` must be at most 1 hour".into())
         } else if self.idle.is_zero() || self.actors_max == 0 || self.waiting_max == 0 {
             Some("`idle`, `actors_max` and `waiting_max` must be above 0".into())
         } else {

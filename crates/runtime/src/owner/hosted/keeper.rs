@@ -4,29 +4,37 @@
 
 use super::{
     Actors,
-    code::Started,
+    code::{Message, Started},
     lease::Holder,
-    slot::{Phase, Slot},
+    mailbox::Cast,
+    slot::{InstanceNotes, Phase, Slot},
+    stop::{Instance, Stop},
+    supervisor::Ended,
+    watched::Watcher,
 };
-use crate::owner::{failures::ActorKind, session::Session};
+use crate::{
+    clock::deadline_after,
+    owner::{failures::ActorKind, session::Session},
+    replica::applied::dead_letters::shorten,
+    request::Unavailable,
+};
 use quorate_entity::EntityKey;
-use quorate_net::__private::supervision;
-use ractor::ActorCell;
-use std::{sync::Arc, time::Duration};
+use quorate_net::__private::supervision::{self, Backoff};
+use std::{
+    convert::Infallible,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 use tokio::{
     sync::OwnedSemaphorePermit,
-    task::JoinHandle,
-    time::{sleep, timeout},
+    time::{Instant, sleep_until, timeout},
 };
 
 /// A `pre_start` that takes longer counts as a failure.
 const START_MAX: Duration = Duration::from_secs(60);
-/// An actor that leaves has this time for the requests in its mailbox.
-const ANSWERS_MAX: Duration = Duration::from_secs(1);
-/// An actor is killed this long after it should stop.
-const STOP_MAX: Duration = Duration::from_millis(2_500);
 /// A hand-over waits this long for the release of a lease, which is impossible on the last node of a cluster.
 const RELEASE_MAX: Duration = Duration::from_millis(500);
+const RESTARTED: &str = "an operator has restarted it";
 
 pub struct Keeper {
     pub session: Arc<Session>,
@@ -34,44 +42,31 @@ pub struct Keeper {
     pub slot: Arc<Slot>,
 }
 
-/// The reason for which the keeper stops an actor.
-#[derive(Clone, Copy)]
-enum Stop {
-    Leaving,
-    Idle,
-    LeaseLost,
-}
-
+/// The end of an instance.
+#[derive(PartialEq)]
 enum End {
+    /// The next instance may start at once.
     Stopped,
     Failed,
 }
 
-/// Kills its actor when it is dropped.
-struct Instance {
-    actor: ActorCell,
-    task: JoinHandle<()>,
-}
-
-impl Drop for Instance {
-    fn drop(&mut self) {
-        self.actor.kill();
-    }
-}
+/// The reason why the actor leaves this session, once it does.
+type Leaving = OnceLock<Stop>;
 
 impl Keeper {
     pub fn spawn_always(self, lease: EntityKey) {
         supervision::spawn(self.session.running.clone().track_future(async move {
             self.actors.of.node_stopped.run_until_cancelled(Box::pin(self.keep_always(lease))).await;
+            self.close();
         }));
     }
 
     pub fn spawn_on_demand(self, place: OwnedSemaphorePermit) {
         supervision::spawn(self.session.running.clone().track_future(async move {
             self.actors.of.node_stopped.run_until_cancelled(Box::pin(self.keep_on_demand())).await;
+            self.close();
             drop(place);
-            self.actors.slots.lock().remove(&self.slot.id);
-            self.slot.set(Phase::Closed);
+            self.actors.slots.lock().remove(&self.slot.key.id);
         }));
     }
 
@@ -82,83 +77,150 @@ impl Keeper {
         let mut backoff = hosting.backoff.clone();
         let mut lease = Holder::new(session, key, hosting.lease);
         while let Some(busy) = session.stop.run_until_cancelled(session.running_actors.begin_after_drain()).await {
-            self.slot.set(Phase::Starting);
-            let end = match lease.take().await {
-                Some(fence) => tokio::select! {
-                    biased;
-                    end = self.run(fence, Some(&lease)) => end,
-                    never = lease.renew_forever() => match never {},
-                },
-                None => End::Stopped,
+            self.slot.lock().leaving = None;
+            self.slot.set(Phase::Waiting);
+            let leaving = Leaving::new();
+            let end = tokio::select! {
+                biased;
+                never = self.follow_session(&leaving) => match never {},
+                end = self.run_under_lease(&mut lease, &leaving) => end,
             };
-            let is_released = timeout(RELEASE_MAX, lease.release()).await.is_ok();
             drop(busy);
-            if !is_released {
+            let before_next = async {
                 lease.release().await;
-            }
-            if let End::Failed = end {
-                self.slot.set(Phase::Restarting);
-                _ = timeout(backoff.begin(), session.until_leaving()).await;
+                if end == End::Failed {
+                    self.pause(&mut backoff).await;
+                }
+            };
+            // The shard may also leave between two instances.
+            let leave = async {
+                session.until_leaving().await;
+                self.close();
+                std::future::pending().await
+            };
+            tokio::select! {
+                biased;
+                () = leave => {}
+                () = before_next => {}
             }
         }
+    }
+
+    async fn run_under_lease(&self, lease: &mut Holder<'_>, leaving: &Leaving) -> End {
+        let end = match lease.take().await {
+            Some(fence) => tokio::select! {
+                biased;
+                end = self.run(fence, Some(&*lease), leaving) => end,
+                never = lease.renew_forever() => match never {},
+            },
+            None => End::Stopped,
+        };
+        if leaving.get().is_some() {
+            self.close();
+        }
+        _ = timeout(RELEASE_MAX, lease.release()).await;
+        end
     }
 
     async fn keep_on_demand(&self) {
         let Some(_busy) = self.session.running_actors.begin() else { return };
-        let mut backoff = self.actors.of.hosting.backoff.clone();
-        while let End::Failed = self.run(0, None).await {
-            self.slot.set(Phase::Restarting);
-            if Box::pin(timeout(backoff.begin(), self.until_stop(None))).await.is_ok() {
-                return;
-            }
-            self.slot.set(Phase::Starting);
+        let leaving = Leaving::new();
+        tokio::select! {
+            biased;
+            never = self.follow_session(&leaving) => match never {},
+            () = self.run_on_demand(&leaving) => {}
         }
     }
 
+    /// Runs instances until the actor leaves, or until it has ended and no request waits.
+    async fn run_on_demand(&self, leaving: &Leaving) {
+        let mut backoff = self.actors.of.hosting.backoff.clone();
+        Box::pin(self.wait_for_predecessor()).await;
+        while leaving.get().is_none() {
+            if self.run(0, None, leaving).await == End::Failed {
+                if !Box::pin(self.pause(&mut backoff)).await {
+                    break;
+                }
+            } else if self.close_if_unused() {
+                break;
+            }
+        }
+        self.close();
+    }
+
+    async fn wait_for_predecessor(&self) {
+        let predecessors = &self.session.actors.predecessors;
+        let gone = async {
+            if predecessors.include(&self.slot.key).await {
+                self.slot.set(Phase::Waiting);
+                predecessors.until_gone(&self.slot.key).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = self.slot.until_leaving() => {}
+            () = gone => {}
+        }
+    }
+
+    /// Makes the slot leave with its shard. From then on, the node names the actor to the next owner.
+    async fn follow_session(&self, leaving: &Leaving) -> Infallible {
+        self.session.until_leaving().await;
+        let why = *leaving.get_or_init(|| self.session.reason_to_leave());
+        let _listed = self.actors.of.list_as_stopping(&self.slot.key.id);
+        self.slot.leave(why.casts_until(&self.actors.of.hosting));
+        std::future::pending().await
+    }
+
     /// Runs one instance, until it has ended and its state is dropped.
-    async fn run(&self, fence: u64, lease: Option<&Holder<'_>>) -> End {
-        let _counted = self.actors.of.instances.token();
-        let _turn = match self.actors.of.turns.get(&*self.slot.id) {
+    async fn run(&self, fence: u64, lease: Option<&Holder<'_>>, leaving: &Leaving) -> End {
+        let of = &self.actors.of;
+        let _counted = of.instances.token();
+        let _turn = match of.turns.get(&*self.slot.key.id) {
             Some(turn) => Some(turn.lock().await),
             None => None,
         };
+        self.slot.lock().instance = InstanceNotes::default();
+        self.slot.set(Phase::Starting);
         let mut instance = tokio::select! {
             biased;
-            _ = self.until_stop(lease) => return End::Stopped,
+            _ = self.until_stop(lease, leaving) => return End::Stopped,
+            () = self.slot.until_restart() => return self.note(RESTARTED, End::Stopped),
             started = Box::pin(self.start(fence)) => match started {
                 Ok((actor, task)) => Instance { actor, task },
-                Err(error) => return self.fail(&error),
+                Err(error) => return self.fail_to_start(&error),
             },
         };
         self.slot.set(Phase::Running { actor: instance.actor.clone(), fence });
         let stop = tokio::select! {
             biased;
             _ = &mut instance.task => None,
-            why = self.until_stop(lease) => Some(why),
+            why = self.until_stop(lease, leaving) => Some(why),
+            () = self.slot.until_restart() => Some(Stop::Restart),
         };
-        self.slot.set(Phase::Stopping);
-        if let Some(why) = stop {
-            Box::pin(self.stop(&mut instance, why, lease)).await;
+        if let Some(why) = stop
+            && Box::pin(instance.stop(why, &self.slot, &of.hosting, lease)).await
+        {
+            self.note("it was killed, because it has not stopped in time", End::Stopped);
         }
-        let end = match self.actors.supervisor.take_error(instance.actor.get_id()).await {
-            Some(error) => self.fail(&error),
-            None if stop.is_none() && lease.is_some() => self.fail("it has stopped by itself"),
-            None => End::Stopped,
-        };
-        if stop.is_some() { End::Stopped } else { end }
+        self.slot.set(Phase::Stopping);
+        self.slot.lock().mailbox.take_back(|cast| self.remake(cast));
+        let ended = self.actors.supervisor.take_end(instance.actor.get_id()).await;
+        self.judge(ended, stop.is_some(), lease.is_some())
     }
 
     async fn start(&self, fence: u64) -> Result<Started, String> {
         let supervisor = self.actors.supervisor.cell().await.map_err(|error| error.to_string())?;
-        let started = timeout(START_MAX, self.actors.of.code.start(&self.slot.id, fence, supervisor)).await;
+        let watcher = Watcher { slot: self.slot.clone(), app_code: self.session.machine.app_code().clone() };
+        let started = timeout(START_MAX, self.actors.of.code.start(watcher, fence, supervisor)).await;
         started.map_err(|_| format!("it has not started within {START_MAX:?}"))?
     }
 
-    async fn until_stop(&self, lease: Option<&Holder<'_>>) -> Stop {
+    async fn until_stop(&self, lease: Option<&Holder<'_>>, leaving: &Leaving) -> Stop {
         tokio::select! {
             biased;
+            () = self.slot.until_leaving() => *leaving.get().unwrap_or(&Stop::ShardLost),
             why = self.until_lost_or_idle(lease) => why,
-            () = self.session.until_leaving() => Stop::Leaving,
         }
     }
 
@@ -168,46 +230,81 @@ impl Keeper {
             Stop::LeaseLost
         } else {
             self.slot.until_idle(self.actors.of.hosting.idle).await;
-            Stop::Idle
+            Stop::Planned { began: Instant::now() }
         }
     }
 
-    async fn stop(&self, Instance { actor, task }: &mut Instance, why: Stop, lease: Option<&Holder<'_>>) {
-        let in_order = async {
-            match why {
-                Stop::Leaving => _ = timeout(ANSWERS_MAX, self.slot.until_answered()).await,
-                Stop::LeaseLost => {
-                    tracing::warn!(actor = %self.key(), "an actor stops, because its lease is not renewed")
-                }
-                Stop::Idle => {}
-            }
-            actor.stop(None);
-            _ = (&mut *task).await;
-        };
-        let too_late = async {
-            match lease {
-                Some(lease) => _ = timeout(STOP_MAX, lease.until_kill()).await,
-                None => sleep(STOP_MAX).await,
-            }
-        };
+    /// Notes the failure of an instance that has ended, if there is one.
+    fn judge(&self, ended: Option<Ended>, was_stopped: bool, is_singleton: bool) -> End {
+        let state = self.slot.lock();
+        let InstanceNotes { has_begun_request, must_restart, .. } = state.instance;
+        let child_end = state.instance.child_end.clone();
+        let has_queued = state.mailbox.has_queued();
+        drop(state);
+        // An actor that stops before its first request must not start again and again.
+        let is_in_vain = has_queued && !has_begun_request;
+        let after_own_stop = if is_singleton || is_in_vain { End::Failed } else { End::Stopped };
+        match (ended, child_end) {
+            _ if must_restart => self.note(RESTARTED, End::Stopped),
+            (Some(Ended::Failed(error)), _) => self.note(&error, if was_stopped { End::Stopped } else { End::Failed }),
+            _ if was_stopped => End::Stopped,
+            (_, Some(child_end)) => self.note(&child_end, after_own_stop),
+            _ if after_own_stop == End::Stopped => End::Stopped,
+            (Some(Ended::Stopped(why)), None) => self.note(&format!("it has stopped by itself: {why}"), End::Failed),
+            (None, None) => self.note("it has stopped by itself", End::Failed),
+        }
+    }
+
+    /// Waits before the next instance. Returns `false` if the actor has become idle, or leaves.
+    async fn pause(&self, backoff: &mut Backoff) -> bool {
+        let hosting = &self.actors.of.hosting;
+        // A bad request must not lengthen the pause of the good ones.
+        if self.slot.lock().instance.has_begun_request {
+            *backoff = hosting.backoff.clone();
+        }
+        let at = deadline_after(backoff.begin());
+        self.slot.set(Phase::Restarting { at });
         tokio::select! {
             biased;
-            () = in_order => return,
-            () = too_late => {}
+            () = self.slot.until_leaving() => false,
+            () = self.slot.until_restart() => true,
+            () = self.slot.until_idle(hosting.idle), if hosting.ids.is_none() => false,
+            () = sleep_until(at) => true,
         }
-        tracing::warn!(actor = %self.key(), "an actor is killed, because it has not stopped in time");
-        actor.kill();
-        _ = task.await;
     }
 
-    fn fail(&self, error: &str) -> End {
-        let key = self.key();
-        let failures = self.actors.failures.lock().note(ActorKind::Hosted, &key, error, self.session.clock.now_ms());
+    fn remake(&self, cast: &mut Cast) -> Option<Message> {
+        let prepared = self.actors.of.code.prepare(&cast.request, cast.time).ok()?;
+        cast.reply = prepared.reply.later();
+        Some(prepared.message)
+    }
+
+    /// Returns `false` if a request waits for the next instance.
+    fn close_if_unused(&self) -> bool {
+        let mut state = self.slot.lock();
+        let is_unused = !state.mailbox.has_queued();
+        if is_unused {
+            state.leaving.get_or_insert_with(Instant::now);
+        }
+        is_unused
+    }
+
+    /// Sends all requests that have not begun to the next instance.
+    fn close(&self) {
+        self.actors.of.forward(&self.session, &self.slot.key.id, self.slot.close());
+    }
+
+    fn fail_to_start(&self, error: &str) -> End {
+        let refusal = Unavailable::actor_is_down(&self.slot.key, &shorten(error.to_owned()));
+        self.slot.lock().start_error = Some(Box::new(refusal));
+        self.note(error, End::Failed)
+    }
+
+    /// Shows a failure to operators, and returns `end`.
+    fn note(&self, error: &str, end: End) -> End {
+        let key = &self.slot.key;
+        let failures = self.actors.failures.lock().note(ActorKind::Hosted, key, error, self.session.clock.now_ms());
         tracing::error!(actor = %key, error, failures, "a hosted actor has failed");
-        End::Failed
-    }
-
-    fn key(&self) -> EntityKey {
-        EntityKey::unchecked(self.actors.of.name, &*self.slot.id)
+        end
     }
 }

@@ -1,104 +1,214 @@
 //! The place at which the requests to one id meet its present actor.
 
-use super::code::Reply;
-use crate::owner::failures::ActorState;
-use parking_lot::Mutex;
-use quorate_net::__private::supervision;
+use super::{
+    ASK_AGAIN,
+    code::Message,
+    mailbox::{Cast, Mailbox},
+};
+use crate::{owner::Answer, request::Unavailable};
+use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
+use quorate_entity::EntityKey;
 use ractor::ActorCell;
 use std::{sync::Arc, time::Duration};
-use tokio::{runtime::Handle, sync::Notify, time::Instant};
+use tokio::{
+    sync::{Notify, oneshot},
+    time::Instant,
+};
 
-/// The longest wait for the end of an actor that has dropped a reply port.
-const FAILURE_WAIT: Duration = Duration::from_millis(250);
+/// A request waits this long for further attempts to start an actor whose start has failed.
+const FAILED_START_WAIT: Duration = Duration::from_secs(1);
+/// After an own message that takes this long, the actor gets all queued requests. Otherwise an actor that always has such a
+/// message in its mailbox would handle only one request for each of them.
+const SLOW_MESSAGE: Duration = Duration::from_millis(1);
 
 pub struct Slot {
-    pub id: Arc<str>,
-    inner: Mutex<Inner>,
+    pub key: EntityKey,
+    state: Mutex<State>,
     changed: Notify,
 }
 
-struct Inner {
-    phase: Phase,
-    /// Number of [`Waiter`]s.
-    waiting: usize,
+pub struct State {
+    pub phase: Phase,
+    pub mailbox: Mailbox,
+    /// `Some` if the next instance runs elsewhere. The present one may begin accepted casts until this time.
+    pub leaving: Option<Instant>,
+    pub instance: InstanceNotes,
+    /// The refusal with the error of the last start, if that has failed.
+    pub start_error: Option<Box<Unavailable>>,
+    /// The end and the length of the last time for which the actor has blocked its thread.
+    pub blocked: Option<(Instant, Duration)>,
     used_at: Instant,
 }
 
 pub enum Phase {
+    /// An earlier instance may still run.
+    Waiting,
     Starting,
     Running {
         actor: ActorCell,
         fence: u64,
     },
+    /// The instance gets no further request.
     Stopping,
-    Restarting,
-    /// The slot gets no further actor.
-    Closed,
+    Restarting {
+        at: Instant,
+    },
 }
 
-/// A request that waits for the start of the actor, or for its reply.
+/// The facts about the present instance that its keeper needs after its end.
+#[derive(Default)]
+pub struct InstanceNotes {
+    pub has_begun_request: bool,
+    /// The end of a child, if the actor has handled no message since.
+    pub child_end: Option<String>,
+    /// True if an operator has asked for a restart.
+    pub must_restart: bool,
+}
+
+/// The caller of a request. Dropping it frees the request's place.
 pub struct Waiter {
     slot: Arc<Slot>,
-    reply: Option<Reply>,
+    number: u64,
+    /// Gets the answer to a request that has not begun. It closes when the request begins.
+    pub answer: oneshot::Receiver<Answer>,
+    pub is_answered: bool,
+}
+
+pub enum NotAdmitted {
+    /// The caller asks again.
+    Leaving,
+    Refused(Unavailable),
+}
+
+impl From<Unavailable> for NotAdmitted {
+    fn from(why: Unavailable) -> Self {
+        Self::Refused(why)
+    }
 }
 
 impl Slot {
-    pub fn new(id: Arc<str>) -> Arc<Self> {
-        let inner = Inner { phase: Phase::Starting, waiting: 0, used_at: Instant::now() };
-        Arc::new(Self { id, inner: Mutex::new(inner), changed: Notify::new() })
+    pub fn new(key: EntityKey) -> Arc<Self> {
+        let state = State {
+            phase: Phase::Starting,
+            mailbox: Mailbox::default(),
+            leaving: None,
+            instance: InstanceNotes::default(),
+            start_error: None,
+            blocked: None,
+            used_at: Instant::now(),
+        };
+        Arc::new(Self { key, state: Mutex::new(state), changed: Notify::new() })
     }
 
-    /// `None` if too many requests wait.
-    pub fn admit(self: &Arc<Self>, waiting_max: usize) -> Option<Waiter> {
-        let mut inner = self.inner.lock();
-        if inner.waiting >= waiting_max {
-            return None;
+    pub fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock()
+    }
+
+    /// Puts a request into the queue.
+    pub fn admit(
+        self: &Arc<Self>,
+        message: Message,
+        time: Duration,
+        cast: Option<Cast>,
+        waiting_max: usize,
+    ) -> Result<Waiter, NotAdmitted> {
+        let mut state = self.lock();
+        if state.leaving.is_some() {
+            return Err(NotAdmitted::Leaving);
         }
-        inner.waiting += 1;
-        Some(Waiter { slot: self.clone(), reply: None })
+        if state.mailbox.len() >= waiting_max {
+            return Err(Unavailable::actor_limit("waiting_max", &self.key.entity_type).into());
+        }
+        let is_cast = cast.is_some();
+        let (number, answer) = state.mailbox.push(message, time, cast);
+        if is_cast {
+            state.accept_casts();
+        }
+        state.refuse_after_failed_start();
+        state.send_next();
+        Ok(Waiter { slot: self.clone(), number, answer, is_answered: false })
     }
 
     pub fn set(&self, phase: Phase) {
-        self.inner.lock().phase = phase;
+        let mut state = self.lock();
+        if let Phase::Running { .. } = phase {
+            state.start_error = None;
+        }
+        state.phase = phase;
+        state.accept_casts();
+        state.refuse_after_failed_start();
+        state.send_next();
+    }
+
+    /// Sends the callers of queued requests to the next instance, and all later callers, too.
+    pub fn leave(&self, casts_until: Instant) {
+        let mut state = self.lock();
+        state.leaving = Some(casts_until);
+        state.mailbox.refuse(&ASK_AGAIN, |_| true);
         self.changed.notify_waiters();
     }
 
-    pub fn running(&self) -> Option<ActorCell> {
-        match &self.inner.lock().phase {
-            Phase::Running { actor, .. } => Some(actor.clone()),
-            _ => None,
+    /// Takes no further request, and returns the accepted casts that have not begun.
+    pub fn close(&self) -> Vec<Bytes> {
+        let mut state = self.lock();
+        state.leaving.get_or_insert_with(Instant::now);
+        state.mailbox.take_casts()
+    }
+
+    /// Kills the instance, or ends the pause before the next one.
+    pub fn restart(&self) {
+        let mut state = self.lock();
+        state.instance.must_restart = true;
+        if let Phase::Running { actor, .. } = &state.phase {
+            actor.kill();
+            state.phase = Phase::Stopping;
         }
+        self.changed.notify_waiters();
     }
 
-    /// The state for operators, and the fence if there is one.
-    pub fn state(&self) -> (ActorState, Option<u64>) {
-        match self.inner.lock().phase {
-            Phase::Starting => (ActorState::Starting, None),
-            Phase::Running { fence, .. } => (ActorState::Running, (fence > 0).then_some(fence)),
-            Phase::Restarting => (ActorState::Restarting, None),
-            Phase::Stopping | Phase::Closed => (ActorState::Stopped, None),
+    pub fn begin_message(&self) {
+        let mut state = self.lock();
+        state.instance.has_begun_request |= state.mailbox.begin();
+        state.instance.child_end = None;
+    }
+
+    pub fn finish_message(&self) {
+        let state = &mut *self.lock();
+        match state.mailbox.finish() {
+            None => state.used_at = Instant::now(),
+            Some(took) if took >= SLOW_MESSAGE && state.leaving.is_none() => {
+                if let Phase::Running { actor, .. } = &state.phase {
+                    state.mailbox.send_all(actor);
+                }
+            }
+            Some(_) => {}
         }
+        state.send_next();
+        self.notify_if_leaving(state);
     }
 
-    /// `None` if the slot is closed.
-    pub async fn until_running(&self) -> Option<ActorCell> {
-        self.until(|inner| matches!(inner.phase, Phase::Running { .. } | Phase::Closed)).await;
-        self.running()
+    pub async fn until_leaving(&self) {
+        self.until(|state| state.leaving.is_some()).await;
     }
 
-    /// Call it while the actor is stopping.
-    pub async fn until_answered(&self) {
-        self.until(|inner| inner.waiting == 0).await;
+    pub async fn until_restart(&self) {
+        self.until(|state| state.instance.must_restart).await;
     }
 
-    /// Waits until there has been no request for this time. Later requests do not reach the present actor.
+    /// Waits until an instance that leaves or is idle has ended its requests, and gets no further one.
+    pub async fn until_finished(&self) {
+        self.until(|state| !state.mailbox.is_in_use() && (!state.mailbox.has_queued() || !state.may_send())).await;
+    }
+
+    /// Waits until there has been no request for this time. Later requests do not reach the present instance.
     pub async fn until_idle(&self, idle: Duration) {
         loop {
             let left = {
-                let mut inner = self.inner.lock();
-                let left = if inner.waiting > 0 { idle } else { idle.saturating_sub(inner.used_at.elapsed()) };
+                let mut state = self.lock();
+                let left = if state.is_busy() { idle } else { idle.saturating_sub(state.used_at.elapsed()) };
                 if left.is_zero() {
-                    inner.phase = Phase::Stopping;
+                    state.phase = Phase::Stopping;
                     return;
                 }
                 left
@@ -107,55 +217,83 @@ impl Slot {
         }
     }
 
-    async fn until(&self, holds: fn(&Inner) -> bool) {
+    async fn until(&self, holds: fn(&State) -> bool) {
         loop {
             let changed = self.changed.notified();
-            if holds(&self.inner.lock()) {
+            if holds(&self.lock()) {
                 return;
             }
             changed.await;
         }
     }
 
-    fn end_wait(&self) {
-        let mut inner = self.inner.lock();
-        inner.waiting -= 1;
-        inner.used_at = Instant::now();
-        if inner.waiting == 0 && matches!(inner.phase, Phase::Stopping) {
+    /// Only a stop waits for the ends of requests.
+    fn notify_if_leaving(&self, state: &State) {
+        if state.leaving.is_some() {
             self.changed.notify_waiters();
         }
     }
 }
 
-impl Waiter {
-    pub fn slot(&self) -> &Slot {
-        &self.slot
+impl State {
+    /// Accepted casts do not keep an actor that cannot start.
+    fn is_busy(&self) -> bool {
+        let has_work = self.mailbox.has_queued() && self.start_error.is_none();
+        has_work || self.mailbox.is_in_use() || self.mailbox.has_callers()
     }
 
-    pub async fn wait_for(mut self, reply: Reply, from: &ActorCell) -> Option<Vec<u8>> {
-        let reply = self.reply.insert(reply).await;
-        self.reply = None;
-        if reply.is_none() {
-            // The actor is probably failing. The caller's next request must not get into the same mailbox.
-            _ = Box::pin(from.wait(Some(FAILURE_WAIT))).await;
+    fn may_send(&self) -> bool {
+        matches!(self.phase, Phase::Running { .. }) && self.leaving.is_none_or(|until| Instant::now() < until)
+    }
+
+    fn send_next(&mut self) {
+        if self.may_send()
+            && let Phase::Running { actor, .. } = &self.phase
+        {
+            self.mailbox.send_next(actor);
         }
-        reply
+    }
+
+    /// A cast waits for a start, so that its caller learns of a failure. It does not wait for the end of an instance,
+    /// because two actors that stop may tell each other.
+    fn accept_casts(&mut self) {
+        if self.start_error.is_none() && !matches!(self.phase, Phase::Starting | Phase::Restarting { .. }) {
+            self.mailbox.accept_casts();
+        }
+    }
+
+    fn refuse_after_failed_start(&mut self) {
+        if let (Phase::Restarting { at }, Some(error)) = (&self.phase, &self.start_error) {
+            let answer = Answer::Unavailable(Unavailable::clone(error));
+            self.mailbox.refuse(&answer, |times| times.arrived + FAILED_START_WAIT < *at);
+        }
+    }
+}
+
+impl Waiter {
+    /// Takes the request out of the queue, and returns the reason why it is still there. `None` if it has left the queue.
+    pub fn withdraw(&self) -> Option<Unavailable> {
+        let mut state = self.slot.lock();
+        if !state.mailbox.withdraw(self.number) {
+            return None;
+        }
+        let key = &self.slot.key;
+        Some(match (&state.phase, &state.start_error) {
+            (Phase::Running { .. }, _) => Unavailable::actor_is_busy(key),
+            (_, Some(error)) => Unavailable::clone(error),
+            (Phase::Waiting | Phase::Stopping, None) => Unavailable::actor_is_down(key, "the last one may still run"),
+            (_, None) => Unavailable::actor_is_down(key, "it has not started in time"),
+        })
     }
 }
 
 impl Drop for Waiter {
     fn drop(&mut self) {
-        // A mailbox has no limit of its own. So a request whose caller has left counts until the actor has handled it.
-        if let Some(reply) = self.reply.take()
-            && Handle::try_current().is_ok()
-        {
-            let slot = self.slot.clone();
-            supervision::spawn(async move {
-                reply.await;
-                slot.end_wait();
-            });
-        } else {
-            self.slot.end_wait();
-        }
+        let mut state = self.slot.lock();
+        // A request that begins later must see that its caller has left.
+        self.answer.close();
+        state.mailbox.end_wait(self.number, self.is_answered);
+        state.used_at = Instant::now();
+        self.slot.notify_if_leaving(&state);
     }
 }

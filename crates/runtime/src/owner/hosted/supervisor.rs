@@ -7,26 +7,32 @@ use tokio::sync::{OnceCell, oneshot};
 
 /// It starts with its first actor, and stops when it is dropped.
 #[derive(Default)]
-pub struct Supervisor(OnceCell<ActorRef<TakeError>>);
+pub struct Supervisor(OnceCell<ActorRef<TakeEnd>>);
 
-struct Errors;
+struct Ends;
 
-struct TakeError(ActorId, oneshot::Sender<String>);
+/// The end of an actor that has given a reason.
+pub enum Ended {
+    Failed(String),
+    Stopped(String),
+}
 
-impl ractor::Message for TakeError {}
+struct TakeEnd(ActorId, oneshot::Sender<Ended>);
+
+impl ractor::Message for TakeEnd {}
 
 impl Supervisor {
     pub async fn cell(&self) -> Result<ActorCell, SpawnErr> {
-        let start = async || Box::pin(Actor::spawn(None, Errors, ())).await.map(|(actor, _)| actor);
+        let start = async || Box::pin(Actor::spawn(None, Ends, ())).await.map(|(actor, _)| actor);
         Ok(self.0.get_or_try_init(start).await?.get_cell())
     }
 
-    /// The error of an actor whose task has ended, if it has failed. The actor's state is dropped before this returns,
+    /// The reason of an actor whose task has ended, if it has one. The actor's state is dropped before this returns,
     /// because ractor handles supervision events before messages.
-    pub async fn take_error(&self, actor: ActorId) -> Option<String> {
-        let (reply, error) = oneshot::channel();
-        self.0.get()?.cast(TakeError(actor, reply)).ok()?;
-        error.await.ok()
+    pub async fn take_end(&self, actor: ActorId) -> Option<Ended> {
+        let (reply, end) = oneshot::channel();
+        self.0.get()?.cast(TakeEnd(actor, reply)).ok()?;
+        end.await.ok()
     }
 }
 
@@ -38,38 +44,44 @@ impl Drop for Supervisor {
     }
 }
 
-impl Actor for Errors {
-    type Msg = TakeError;
-    type State = HashMap<ActorId, String>;
+impl Actor for Ends {
+    type Msg = TakeEnd;
+    type State = HashMap<ActorId, Ended>;
     type Arguments = ();
 
-    async fn pre_start(&self, _: ActorRef<TakeError>, (): ()) -> Result<Self::State, ActorProcessingErr> {
+    async fn pre_start(&self, _: ActorRef<TakeEnd>, (): ()) -> Result<Self::State, ActorProcessingErr> {
         Ok(HashMap::new())
     }
 
     async fn handle(
         &self,
-        _: ActorRef<TakeError>,
-        TakeError(actor, reply): TakeError,
-        errors: &mut Self::State,
+        _: ActorRef<TakeEnd>,
+        TakeEnd(actor, reply): TakeEnd,
+        ends: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
-        if let Some(error) = errors.remove(&actor) {
+        if let Some(end) = ends.remove(&actor) {
             // The node may have stopped.
-            _ = reply.send(error);
+            _ = reply.send(end);
         }
         Ok(())
     }
 
     async fn handle_supervisor_evt(
         &self,
-        _: ActorRef<TakeError>,
+        _: ActorRef<TakeEnd>,
         event: SupervisionEvent,
-        errors: &mut Self::State,
+        ends: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
         // The event has the app's error or state. A panic here would end the other actors.
         _ = guard("drop", "actor", move || {
-            if let SupervisionEvent::ActorFailed(actor, error) = &event {
-                errors.insert(actor.get_id(), error.to_string());
+            match &event {
+                SupervisionEvent::ActorFailed(actor, error) => {
+                    ends.insert(actor.get_id(), Ended::Failed(error.to_string()));
+                }
+                SupervisionEvent::ActorTerminated(actor, _, Some(reason)) => {
+                    ends.insert(actor.get_id(), Ended::Stopped(reason.clone()));
+                }
+                _ => {}
             }
             drop(event);
         });

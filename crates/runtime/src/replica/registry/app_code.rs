@@ -56,7 +56,7 @@ const TICKS_PER_LINE: u64 = 20;
 #[derive(Clone)]
 pub struct AppCode(Option<Arc<Shared>>);
 
-/// A piece of an app's code, with the name of its entity type or handler.
+/// A piece of an app's code, with the name of its entity type, handler, actor or consumer.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Code {
     Decide(Arc<str>),
@@ -65,6 +65,8 @@ pub enum Code {
     Evolve(Arc<str>),
     Rows(Arc<str>),
     Check(Arc<str>),
+    Actor(Arc<str>),
+    Consumer(Arc<str>),
 }
 
 /// A call in progress.
@@ -232,6 +234,8 @@ impl Code {
             Self::Evolve(name) => ("evolve", name),
             Self::Rows(name) => ("rows", name),
             Self::Check(name) => ("check", name),
+            Self::Actor(name) => ("actor", name),
+            Self::Consumer(name) => ("consumer", name),
         }
     }
 
@@ -243,6 +247,10 @@ impl Code {
     fn log_slow(&self, entity: &EntityKey) {
         let (kind, name) = self.kind_and_name();
         let advice = match self {
+            Self::Actor(_) | Self::Consumer(_) => {
+                let advice = "use `tokio::task::spawn_blocking` in it";
+                return tracing::warn!(actor = %entity, kind, name, "an app's {kind} blocks its thread; {advice}");
+            }
             Self::Decide(_) => "`decide` and `evolve` must not wait; move slow work into a job",
             Self::Rebuild(_) => "its commands and reads wait until its state is rebuilt from its events",
             Self::Handler(_) => "the handler blocks its thread; use `tokio::task::spawn_blocking` in it",

@@ -1,0 +1,101 @@
+//! Requests to hosted actors whose callers leave, and the errors that callers get.
+
+use super::{desk::*, *};
+use futures::future::join_all;
+
+const SHORT: Duration = Duration::from_millis(50);
+
+#[tokio::test]
+async fn caller_that_leaves_frees_its_place_and_closes_its_port() {
+    let log = Log::default();
+    let cluster =
+        start_at_first(with_desk(three_nodes(&Network::new()), Hosting::on_demand().waiting_max(2), &log)).await;
+    for node in [0, 1, 0, 1] {
+        let room = desk(&cluster.on_node(node), "room");
+        room.ask(vec![]).await.unwrap();
+        room.clone().timeout(SHORT).ask(vec![Step::Listen]).await.unwrap_err();
+        log.0.lock().clear();
+        wait_until("the port closes", PATIENCE, || async {
+            room.ask(vec![Step::CountListeners]).await.unwrap();
+            log.count("0 listeners") > 0
+        })
+        .await;
+    }
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn request_that_times_out_in_the_queue_never_runs_and_tells_are_limited() {
+    let log = Log::default();
+    let cluster = one_desk_node(Hosting::on_demand().waiting_max(2), &log).await;
+    let begun = begin(&cluster, &log, []).await;
+    let front = desk(&cluster, "front");
+    let late = front.clone().timeout(SHORT).ask(vec![note("late")]).await.unwrap_err();
+    assert_eq!(late.to_string(), "overloaded: the wait for the busy actor desk/front is at its limit");
+    front.tell(vec![note("told")]).await.unwrap();
+    assert!(front.tell(vec![note("late")]).await.unwrap_err().to_string().contains("`waiting_max`"));
+    log.add("go");
+    begun.await.unwrap().unwrap();
+    cluster.shutdown().await;
+    assert_eq!(log.lines()[3..], ["told", "front stops"]);
+}
+
+#[tokio::test]
+async fn actor_that_polls_handles_all_waiting_requests_between_two_polls() {
+    let log = Log::default();
+    let cluster = one_desk_node(Hosting::on_demand(), &log).await;
+    let front = desk(&cluster, "front");
+    front.ask(vec![Step::Poll]).await.unwrap();
+    assert!(join_all((0..20).map(|_| front.ask(vec![note("asked")]))).await.iter().all(Result::is_ok));
+    assert!(log.lines().windows(19).any(|lines| lines == ["asked"; 19]), "{:?}", log.lines());
+    cluster.shutdown().await;
+    assert_eq!(log.count("front stops"), 1);
+}
+
+#[tokio::test]
+async fn bad_requests_do_not_lengthen_the_pause() {
+    let log = Log::default();
+    let cluster = one_desk_node(Hosting::always(["main"]).backoff(Duration::from_millis(1), HOUR), &log).await;
+    let main = desk(&cluster, "main");
+    // A pause that doubled would reach several minutes.
+    for _ in 0..20 {
+        let error = main.ask(vec![Step::Panic]).await.unwrap_err();
+        assert!(error.to_string().ends_with("a hosted actor has failed on the request"), "{error}");
+    }
+    main.ask(vec![]).await.unwrap();
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn failed_start_refuses_requests_with_its_reason() {
+    let cluster = one_desk_node(Hosting::on_demand().backoff(HOUR, HOUR), &Log::default()).await;
+    let unknown = desk(&cluster, "unknown").timeout(HOUR);
+    for error in [unknown.tell(vec![]).await.unwrap_err(), unknown.ask(vec![]).await.unwrap_err()] {
+        assert!(error.is_actor_down() && error.to_string().ends_with("it cannot start: no such customer"), "{error}");
+    }
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn owner_with_an_older_build_names_the_rollout() {
+    let network = Network::new();
+    network.set_next_protocol("old", *quorate_net::transport::PROTOCOLS.start());
+    let start = |name: &str, ids: &[&str]| {
+        let mut config = Config::for_node(name, "");
+        config.node.listen = name.into();
+        config.node.seeds = vec!["old".into(), "new".into()];
+        config.cluster.shards = 1;
+        let storage = Arc::new(quorate_storage::MemoryStorage::new());
+        let environment = quorate::cluster::Environment { storage, network: network.clone(), gossip: None };
+        with_desk(Cluster::simulated(config, environment), Hosting::always(ids.to_vec()), &Log::default()).start()
+    };
+    let (old, new) = tokio::try_join!(start("old", &["a"]), start("new", &["a", "b"])).unwrap();
+    tokio::try_join!(old.ready(PATIENCE), new.ready(PATIENCE)).unwrap();
+    old.take_shards(HOUR).await.unwrap();
+    assert_eq!(desk(&new, "a").ask(vec![]).await.unwrap(), "old");
+    assert!(desk(&new, "a").tell(vec![]).await.unwrap_err().is_owner_too_old());
+    assert!(desk(&new, "b").ask(vec![]).await.unwrap_err().is_owner_too_old());
+    assert!(matches!(desk(&new, "c").ask(vec![]).await, Err(Unavailable::Invalid { .. })));
+    assert_eq!(listed(&new, "").await["data"][0]["key"], "desk/a");
+    tokio::join!(old.shutdown(), new.shutdown());
+}
