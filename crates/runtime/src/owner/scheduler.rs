@@ -306,6 +306,7 @@ struct Run {
 
 impl ractor::Message for Run {}
 
+#[cfg_attr(feature = "async-trait", ractor::async_trait)]
 impl Actor for Worker {
     type Msg = Run;
     type State = ();
@@ -345,6 +346,7 @@ enum Never {}
 
 impl ractor::Message for Never {}
 
+#[cfg_attr(feature = "async-trait", ractor::async_trait)]
 impl Actor for Supervisor {
     type Msg = Never;
     type State = ();

@@ -40,6 +40,7 @@ pub(super) struct BatchReceiver {
     pub sessions: Arc<Sessions>,
 }
 
+#[cfg_attr(feature = "async-trait", ractor::async_trait)]
 impl Actor for BatchReceiver {
     type Msg = Batch;
     type State = ();

@@ -5,6 +5,7 @@ use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, pg};
 
 struct Listener;
 
+#[cfg_attr(feature = "async-trait", ractor::async_trait)]
 impl Actor for Listener {
     type Msg = String;
     type State = ();

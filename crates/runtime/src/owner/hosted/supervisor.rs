@@ -44,6 +44,7 @@ impl Drop for Supervisor {
     }
 }
 
+#[cfg_attr(feature = "async-trait", ractor::async_trait)]
 impl Actor for Ends {
     type Msg = TakeEnd;
     type State = HashMap<ActorId, Ended>;

@@ -19,6 +19,7 @@ pub struct Watcher {
     pub app_code: AppCode,
 }
 
+#[cfg_attr(feature = "async-trait", ractor::async_trait)]
 impl<A: Actor> Actor for Watched<A> {
     type Msg = A::Msg;
     type State = A::State;
