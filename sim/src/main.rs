@@ -18,6 +18,7 @@ mod counters;
 mod counts;
 mod damage;
 mod deploys;
+mod desks;
 mod disk;
 mod faults;
 mod gateway;

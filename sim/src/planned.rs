@@ -6,7 +6,7 @@
 use crate::{
     Args, FOUNDED_WITHIN, check,
     conditions::Condition,
-    counters,
+    counters, desks,
     faults::pause,
     growth, load,
     loads::Loads,
@@ -62,7 +62,8 @@ pub async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     let shop = load::start(&world, args.customers, seed, std::time::Instant::now());
     let end = Instant::now() + Duration::from_secs(60 * args.minutes);
     let changes = timeout_at(end + SETTLED_WITHIN, operate(&world, end, args.grow, seed));
-    let (changed, ()) = tokio::join!(changes, singleton::ask_until(&world, end));
+    let (changed, (), ()) =
+        tokio::join!(changes, singleton::ask_until(&world, end), desks::ask_until(&world, end, seed));
     if changed.is_err() {
         violation("NOT SETTLED: a planned change is not complete".into());
     }
@@ -71,6 +72,7 @@ pub async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     let mut found = failed_requests(&history);
     drop(distance);
     singleton::finish(&world).await;
+    desks::finish(&world).await;
     let ((history, _, wrong), ()) = tokio::join!(check::check(&world, history), loads.check());
     found.extend(wrong);
     found.extend(replicas::compare_rows(&world).await);

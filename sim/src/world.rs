@@ -5,6 +5,7 @@ use crate::{
     alarms::Alarm,
     conditions::Condition,
     deploys::{CORRECTED, Deploys},
+    desks::Desks,
     disk::{Disk, Speeds, Store},
     gateway::Gateway,
     index::Index,
@@ -37,6 +38,8 @@ pub struct World {
     pub conditions: Mutex<Vec<Condition>>,
     pub deploys: Arc<Deploys>,
     pub singleton: Singleton,
+    /// Only planned worlds use them.
+    pub desks: Desks,
     /// Only some worlds have it, because it doubles their reads of the feed.
     pub index: Option<Index>,
     slots: Vec<Mutex<Slot>>,
@@ -136,6 +139,7 @@ impl World {
             conditions: Mutex::default(),
             deploys: Arc::default(),
             singleton: Singleton::default(),
+            desks: Desks::default(),
             index: (seed % 4 == 1).then(Index::default),
             this: this.clone(),
         });
@@ -313,6 +317,9 @@ impl World {
         let builder =
             quorate::work::register(builder).entity::<crate::tell_order::Notebook>().entity::<crate::damage::Canary>();
         let mut builder = self.singleton.register(builder.entity::<Alarm>(), gone.clone());
+        if self.settings.is_planned {
+            builder = self.desks.register(builder);
+        }
         if let Some(index) = &self.index {
             builder = index.register(builder);
         }
