@@ -15,7 +15,7 @@ use crate::{
     settings::{Settings, one_of},
     singleton,
     summary::Summary,
-    violation,
+    upgrades, violation,
     world::{Role, World, until},
 };
 use quorate_chaos::history::{History, Outcome};
@@ -71,6 +71,8 @@ pub async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     let history = shop.stop().await;
     let mut found = failed_requests(&history);
     drop(distance);
+    // The last change may have ended an upgrade, which the nodes store within seconds. The check reports a failure.
+    until(SETTLED_WITHIN, || upgrades::check(&world).is_empty()).await;
     singleton::finish(&world).await;
     desks::finish(&world).await;
     let ((history, _, wrong), ()) = tokio::join!(check::check(&world, history), loads.check());
