@@ -3,10 +3,12 @@
 import contextlib
 import itertools
 import json
+import os
 import socketserver
 import time
 
 BEGAN = time.monotonic()
+HOST, PORT = os.environ.get("FEED", "127.0.0.1:7300").rsplit(":", 1)
 
 
 class Feed(socketserver.StreamRequestHandler):
@@ -19,4 +21,4 @@ class Feed(socketserver.StreamRequestHandler):
 
 
 socketserver.ThreadingTCPServer.allow_reuse_address = True
-socketserver.ThreadingTCPServer(("127.0.0.1", 7300), Feed).serve_forever()
+socketserver.ThreadingTCPServer((HOST, int(PORT)), Feed).serve_forever()

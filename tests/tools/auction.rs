@@ -1,4 +1,4 @@
-//! examples/auction as three processes, in Chromium.
+//! examples/auction as three processes: in Chromium, and under its own `chaos`.
 
 use crate::{
     browser::Browser,
@@ -84,4 +84,15 @@ async fn page_shows_every_bid_once_through_a_kill() {
     assert_eq!(browser.evaluate("textOf('ol')").await, bids);
     assert_eq!(browser.errors, [""; 0]);
     browser.close().await;
+}
+
+#[tokio::test]
+async fn rolling_restart_fails_no_request_to_the_singleton() {
+    let report = tempfile::tempdir().unwrap();
+    let mut chaos = tokio::process::Command::new(example("auction").await);
+    chaos.env("FEED", format!("127.0.0.1:{}", free_ports(1)[0])).kill_on_drop(true);
+    chaos.args(["chaos", "--duration", "10s", "--faults", "rolling-restart", "--report"]).arg(report.path());
+    chaos.args(["--worker", "python3 examples/auction/feed.py", "--load", "python3 examples/auction/load.py"]);
+    let output = chaos.output().await.unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
 }
