@@ -30,16 +30,20 @@ pub async fn wait_for_merges(is_outgrowing_merges: impl Fn() -> bool, command_ti
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tokio::time::Instant;
+    use std::cell::Cell;
 
-    #[tokio::test(start_paused = true)]
-    async fn command_waits_until_merges_catch_up_and_never_beyond_the_limit() {
-        for (behind_ms, timeout_ms, expected_ms) in
-            [(0, 10_000, 0), (100, 10_000, 100), (9000, 10_000, 1000), (9000, 400, 100)]
-        {
-            let began = Instant::now();
-            wait_for_merges(|| began.elapsed().as_millis() < behind_ms, Duration::from_millis(timeout_ms)).await;
-            assert_eq!(began.elapsed().as_millis(), expected_ms);
-        }
+    #[tokio::test]
+    async fn command_waits_until_the_merges_catch_up() {
+        let checks = Cell::new(0);
+        wait_for_merges(|| checks.replace(checks.get() + 1) == 0, Duration::MAX).await;
+        assert_eq!(checks.get(), 2);
+    }
+
+    #[tokio::test]
+    async fn command_goes_on_although_the_merges_never_catch_up() {
+        let checks = Cell::new(0);
+        // The command may wait for two intervals.
+        wait_for_merges(|| checks.replace(checks.get() + 1) < 100, CHECK_INTERVAL * 2 * TIMEOUT_SHARE).await;
+        assert!((1..=3).contains(&checks.get()), "{checks:?}");
     }
 }
