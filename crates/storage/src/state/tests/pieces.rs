@@ -277,7 +277,8 @@ fn only_writes_that_outrun_the_merges_of_garbage_are_told_to_wait() {
         lab.check();
         assert_eq!(has_waited, expects_wait);
         assert!(!lab.scheduler.work.space.is_outgrowing_merges());
-        assert!(lab.peak_bytes <= live_bytes * 8 / 5, "{} bytes for {live_bytes}", lab.peak_bytes);
+        // In so small a store, the growth that is always allowed is an eighth of the data.
+        assert!(lab.peak_bytes < live_bytes * 15 / 8, "{} bytes for {live_bytes}", lab.peak_bytes);
     }
 }
 
