@@ -159,8 +159,13 @@ impl AppCode {
     /// Awaits a future whose polls may block. It must be all that its task does.
     pub async fn drive<T>(&self, code: &Code, entity: &EntityKey, future: impl Future<Output = T>) -> T {
         let mut future = pin!(future);
+        // An actor goes from one message to the next without a wait, so it may just have woken a task.
+        let mut may_have_woken = matches!(code, Code::Actor(_));
         loop {
             let call = self.begin(code, entity).await;
+            if std::mem::take(&mut may_have_woken) {
+                call.release_woken_task();
+            }
             let polled = std::future::poll_fn(|context| Poll::Ready(call.run(|| future.as_mut().poll(context)))).await;
             drop(call);
             match polled {
