@@ -92,8 +92,8 @@ impl Actor for Desk {
                 Step::Panic => panic!("on request"),
             }
         }
-        if reply.is_some_and(|reply| reply.send(at.cluster.name().into()).is_err()) {
-            log.add("the port is closed");
+        if let Some(reply) = reply {
+            reply.send(at.cluster.name().into()).inspect_err(|_| log.add("the port is closed"))?;
         }
         Ok(())
     }

@@ -25,6 +25,19 @@ async fn caller_that_leaves_frees_its_place_and_closes_its_port() {
 }
 
 #[tokio::test]
+async fn actor_that_returns_the_error_of_a_closed_port_keeps_running() {
+    let log = Log::default();
+    let cluster = one_desk_node(Hosting::on_demand(), &log).await;
+    let begun = begin(&cluster, &log, []).await;
+    begun.abort();
+    assert!(begun.await.unwrap_err().is_cancelled());
+    log.add("go");
+    desk(&cluster, "front").ask(vec![]).await.unwrap();
+    assert_eq!((log.count("the port is closed"), log.count("front starts")), (1, 1), "{:?}", log.lines());
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
 async fn request_that_times_out_in_the_queue_never_runs_and_tells_are_limited() {
     let log = Log::default();
     let cluster = one_desk_node(Hosting::on_demand().waiting_max(2), &log).await;

@@ -1,8 +1,8 @@
 //! [`Watched`]: an app's actor that tells its slot what it is doing, and that may block its thread.
 
-use super::slot::Slot;
+use super::{Hosted, slot::Slot};
 use crate::replica::registry::app_code::{AppCode, Code};
-use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
+use ractor::{Actor, ActorProcessingErr, ActorRef, MessagingErr, SupervisionEvent};
 use std::{pin::pin, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
@@ -20,7 +20,7 @@ pub struct Watcher {
 }
 
 #[cfg_attr(feature = "async-trait", ractor::async_trait)]
-impl<A: Actor> Actor for Watched<A> {
+impl<A: Hosted> Actor for Watched<A> {
     type Msg = A::Msg;
     type State = A::State;
     type Arguments = A::Arguments;
@@ -44,7 +44,9 @@ impl<A: Actor> Actor for Watched<A> {
         state: &mut A::State,
     ) -> Result<(), ActorProcessingErr> {
         self.watcher.slot.begin_message();
-        self.watcher.run(pin!(self.actor.handle(me, message, state))).await?;
+        let handled = self.watcher.run(pin!(self.actor.handle(me, message, state))).await;
+        // Released programs end with `reply.send(…)?`. A caller that has left must not cost them their state.
+        handled.or_else(|error| if error.is::<MessagingErr<A::Reply>>() { Ok(()) } else { Err(error) })?;
         self.watcher.slot.finish_message();
         Ok(())
     }
