@@ -94,7 +94,7 @@ mod signals;
 pub mod work;
 
 #[cfg(feature = "program")]
-pub use cli::Program;
+pub use cli::program::Program;
 pub use cluster::{
     App, AskError, AskOptions, Builder, Cluster, Consistency, EntityRef, Idempotency, TaskContext, TaskError,
     Unavailable, app,

@@ -46,7 +46,7 @@ mod operator;
 #[cfg(feature = "otlp")]
 mod otlp;
 mod output;
-mod program;
+pub(crate) mod program;
 mod replicas;
 mod table;
 mod target;
@@ -58,12 +58,12 @@ mod verify;
 #[doc(hidden)]
 pub use crate::compat::nested::http;
 pub use failure::Failure;
-pub use program::Program;
 
 use crate::signals;
 use args::Command;
 use clap::{ArgMatches, FromArgMatches as _};
 use futures::FutureExt as _;
+use program::Program;
 use std::process::ExitCode;
 
 /// Parses the arguments of this process and runs the command.

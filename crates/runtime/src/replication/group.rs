@@ -276,12 +276,12 @@ impl Group {
     }
 
     /// True while this node's state grows faster than its merges remove the garbage.
-    pub fn is_outgrowing_merges(&self) -> bool {
+    pub(crate) fn is_outgrowing_merges(&self) -> bool {
         self.replicas.space_here().is_outgrowing_merges()
     }
 
     /// True while a merge of garbage on this node waits for a reader of old files.
-    pub fn has_pinned_garbage(&self) -> bool {
+    pub(crate) fn has_pinned_garbage(&self) -> bool {
         self.replicas.space_here().has_pinned_garbage()
     }
 
