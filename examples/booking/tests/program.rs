@@ -67,6 +67,8 @@ async fn node_from_init_takes_backups_shows_its_version_and_survives_sighup() {
 
     let mut node = tokio::process::Command::new(BOOKING);
     node.current_dir(dir.path()).args(["node", "--config", "site/n1/node.toml", "--data-dir", "data"]);
+    // The default filter would hide the lines of openraft by itself.
+    node.env("RUST_LOG", "info").stderr(fs::File::create(dir.path().join("log")).expect("a log file"));
     let mut node = node.kill_on_drop(true).spawn().expect("it starts");
     let shell = |script: &str| {
         let script = format!(". site/admin/env && {script}");
@@ -84,5 +86,9 @@ async fn node_from_init_takes_backups_shows_its_version_and_survives_sighup() {
     let members: Value = serde_json::from_str(&members).expect("JSON");
     assert_eq!(members["data"][0]["app_version"], env!("CARGO_PKG_VERSION"), "{members}");
     stdout(shell(&format!("kill -TERM {pid}")));
-    assert!(tokio::time::timeout(PATIENCE, node.wait()).await.expect("it drains").expect("a status").success());
+    let status = tokio::time::timeout(PATIENCE, node.wait()).await.expect("it drains").expect("a status");
+    let log = fs::read_to_string(dir.path().join("log")).expect("a log");
+    assert!(status.success() && log.contains("SIGTERM: draining"), "{status}\n{log}");
+    let is_noise = |line: &&str| line.contains("openraft") && !line.contains("ERROR");
+    assert_eq!(log.lines().find(is_noise), None, "the library is quiet at level info");
 }
