@@ -48,6 +48,7 @@ mod otlp;
 mod output;
 pub(crate) mod program;
 mod replicas;
+mod shell;
 mod table;
 mod target;
 mod tokens;

@@ -4,7 +4,7 @@ mod args;
 
 pub(super) use args::Chaos;
 
-use super::{Failure, output, signals::Signals};
+use super::{Failure, output, shell::quoted, signals::Signals};
 use quorate_chaos as chaos;
 use quorate_chaos::{
     Commands, Error, Extras, Settings,
@@ -146,14 +146,6 @@ fn command(args: &args::Chaos, scenario: &Scenario, way: &Way) -> String {
         words.insert(0, format!("{}={engine}", chaos::STATE_ENGINE_VARIABLE));
     }
     words.join(" ")
-}
-
-/// Quotes a word for a shell, unless it needs no quotes.
-fn quoted(word: &str) -> String {
-    if !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "/.,_-".contains(c)) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 /// Prints the events of the run. On a terminal, the progress is one line that is redrawn; elsewhere, plain lines.

@@ -1,7 +1,7 @@
 //! The addresses and directories of the nodes.
 
 use crate::{
-    cli::{Failure, args, program::Examples},
+    cli::{Failure, args, program::Examples, shell::quoted},
     config::default_shards,
 };
 use quorate_chaos::local::{self, Node};
@@ -164,16 +164,6 @@ fn ports_free(node: &Node) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Quotes a word for the shell if necessary.
-fn quoted(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:,=@".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -227,11 +217,5 @@ mod tests {
         let args = args::Dev { nodes: 1, http: address.to_string(), ..args(dir.path()) };
         let failure = Plan::new(&args).and_then(|plan| plan.prepare()).expect_err("taken").to_string();
         assert!(failure.contains(&address.port().to_string()) && failure.contains("--http"), "{failure}");
-    }
-
-    #[test]
-    fn words_are_quoted_for_the_shell() {
-        assert_eq!(quoted("a-b/c"), "a-b/c");
-        assert_eq!(quoted("it's here"), r"'it'\''s here'");
     }
 }
