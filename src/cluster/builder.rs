@@ -158,8 +158,7 @@ impl Builder {
     }
 
     /// Sets the version of the app, such as `env!("CARGO_PKG_VERSION")`. Versions are compared only for equality: see
-    /// [`Cluster::all_members_run`]. Operators see it in the list of members. The start fails if it is longer than 256
-    /// bytes.
+    /// [`Cluster::all_members_run`]. Operators see it in the list of members.
     pub fn app_version(self, version: impl Into<String>) -> Self {
         self.map(|runtime| runtime.app_version(version))
     }

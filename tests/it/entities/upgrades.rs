@@ -108,11 +108,11 @@ async fn list_of_members_follows_a_rollout() {
 }
 
 #[tokio::test]
-async fn app_version_has_at_most_256_bytes() {
-    let start = |bytes| Cluster::in_memory(1).app_version("1".repeat(bytes)).start();
-    start(256).await.expect("it starts").shutdown().await;
-    let refused = start(257).await.map(drop).expect_err("it is refused");
-    assert_eq!(refused.to_string(), "the app's version has 257 bytes, but may have at most 256");
+async fn long_app_version_is_listed_whole() {
+    let version = "1".repeat(1000);
+    let cluster = Cluster::in_memory(1).app_version(&version).start().await.expect("it starts");
+    assert_eq!(listed_versions(&cluster).await, json!({"node-1": version}));
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -45,8 +45,6 @@ const ENTRIES_IN_MEMORY: u64 = 128;
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of nodes in an in-memory cluster. Each has a link to every other one.
 const NODES_IN_MEMORY_MAX: usize = 1024;
-/// Maximum length of the app's version, in bytes.
-const APP_VERSION_BYTES_MAX: usize = 256;
 const ABORT_WARNING: &str = "this program was built with `panic = \"abort\"`: a panic in one entity, job or service \
     ends the whole process. A stored timer, tell or event that causes one then ends every node in turn, also after a \
     restart. Build it with `panic = \"unwind\"`";
@@ -250,16 +248,9 @@ impl Builder {
     }
 
     /// Sets the version of the app, such as `env!("CARGO_PKG_VERSION")`. Versions are compared only for equality: see
-    /// [`Cluster::all_members_run`]. Operators see it in the list of members. The start fails if it is longer than 256
-    /// bytes.
+    /// [`Cluster::all_members_run`]. Operators see it in the list of members.
     pub fn app_version(mut self, version: impl Into<String>) -> Self {
-        let version = version.into();
-        let bytes = version.len();
-        if bytes > APP_VERSION_BYTES_MAX {
-            let problem = format!("the app's version has {bytes} bytes, but may have at most {APP_VERSION_BYTES_MAX}");
-            self.problem.get_or_insert(problem);
-        }
-        self.registry.set_app_version(version);
+        self.registry.set_app_version(version.into());
         self
     }
 
