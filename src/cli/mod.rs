@@ -151,15 +151,7 @@ fn single_threaded() -> Result<tokio::runtime::Runtime, Failure> {
 }
 
 fn multi_threaded() -> Result<tokio::runtime::Runtime, Failure> {
-    // With one worker, every decision would have to hand the worker's tasks to another thread.
-    let is_single_core = std::thread::available_parallelism().is_ok_and(|cores| cores.get() == 1);
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
-    if is_single_core && std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
-        builder.worker_threads(2);
-    }
-    // Idle threads take turns, so with tokio's 10 s, a few hand-offs per second would keep dozens of them alive.
-    builder.thread_keep_alive(std::time::Duration::from_millis(250));
-    builder.enable_all().build().map_err(no_runtime)
+    quorate_runtime::__private::multi_threaded().build().map_err(no_runtime)
 }
 
 fn no_runtime(error: std::io::Error) -> Failure {

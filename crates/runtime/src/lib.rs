@@ -50,7 +50,7 @@ pub mod __private {
     pub use crate::{
         admission::{as_one_request, begin_long_wait},
         catalog::{KnownTokens, SharedSettings, StoredToken, TokenChange, TokenRefusal},
-        cluster::lists::Searched,
+        cluster::{lists::Searched, own_runtime::multi_threaded},
         config::{added::AddedKeys, sections::warn_of_loopback},
         features::{Feature, NotUpgraded},
         owner::{

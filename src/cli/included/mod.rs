@@ -38,7 +38,8 @@ trait Commands: Subcommand + FromArgMatches {
 
 pub(super) fn program() -> Program {
     let program = Program::new("quorate", env!("CARGO_PKG_VERSION"))
-        .about("An actor-based clustered runtime: one binary, no broker, no database to run beside it");
+        .about("An actor-based clustered runtime: one binary, no broker, no database to run beside it")
+        .node(|builder| builder.app(crate::cluster::AppBuilder::share_runtime));
     with_commands::<Command>(work::add_to(shop::add_to(program)))
 }
 

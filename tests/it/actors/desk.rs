@@ -23,6 +23,9 @@ pub enum Step {
     Listen,
     /// Logs the number of kept ports that are open.
     CountListeners,
+    LogRuntime,
+    /// As the first step, it makes `Hosted::message` reply.
+    Cast,
     BreakChild,
     Quit,
     Panic,
@@ -40,7 +43,11 @@ impl Hosted for Desk {
     type Reply = String;
 
     fn message(steps: Vec<Step>, reply: RpcReplyPort<String>) -> Message {
-        Message(steps, Some(reply))
+        if !matches!(steps.first(), Some(Step::Cast)) {
+            return Message(steps, Some(reply));
+        }
+        _ = reply.send("accepted".into());
+        Message(steps, None)
     }
 }
 
@@ -87,6 +94,8 @@ impl Actor for Desk {
                     listeners.retain(|listener| !listener.is_closed());
                     log.add(format!("{} listeners", listeners.len()));
                 }
+                Step::LogRuntime => log.add(format!("actor runs on {}", tokio::runtime::Handle::current().id())),
+                Step::Cast => {}
                 Step::BreakChild => Actor::spawn_linked(None, Printer, (), me.get_cell()).await?.0.cast(())?,
                 Step::Quit => me.stop(None),
                 Step::Panic => panic!("on request"),

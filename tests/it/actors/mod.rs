@@ -9,6 +9,7 @@ mod restores;
 mod services;
 mod stops;
 mod supervision;
+mod threads;
 mod watchers;
 mod websockets;
 

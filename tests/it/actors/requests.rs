@@ -54,6 +54,23 @@ async fn request_that_times_out_in_the_queue_never_runs_and_tells_are_limited() 
 }
 
 #[tokio::test]
+async fn casts_of_released_programs_take_no_place() {
+    let log = Log::default();
+    let cluster = one_desk_node(Hosting::on_demand().waiting_max(2), &log).await;
+    let begun = begin(&cluster, &log, []).await;
+    let front = desk(&cluster, "front");
+    for _ in 0..5 {
+        front.ask(vec![Step::Cast, note("cast")]).await.unwrap();
+    }
+    front.tell(vec![note("told")]).await.unwrap();
+    log.add("go");
+    begun.await.unwrap().unwrap();
+    log.wait_for("told").await;
+    assert_eq!(log.count("cast"), 5);
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
 async fn actor_that_polls_handles_all_waiting_requests_between_two_polls() {
     let log = Log::default();
     let cluster = one_desk_node(Hosting::on_demand(), &log).await;

@@ -117,8 +117,20 @@ pub fn spawn<F>(task: F) -> JoinHandle<Option<F::Output>>
 where
     F: Future<Output: Send> + Send + 'static,
 {
+    tokio::spawn(reporting(task))
+}
+
+/// Like [`spawn`], on a runtime that need not be the caller's.
+pub fn spawn_on<F>(runtime: &Handle, task: F) -> JoinHandle<Option<F::Output>>
+where
+    F: Future<Output: Send> + Send + 'static,
+{
+    runtime.spawn(reporting(task))
+}
+
+fn reporting<F: Future>(task: F) -> impl Future<Output = Option<F::Output>> {
     let report = |panic: Box<dyn Any + Send>| report(TASK, type_name::<F>(), &*panic);
-    tokio::spawn(AssertUnwindSafe(task).catch_unwind().map(move |ended| ended.map_err(report).ok()))
+    AssertUnwindSafe(task).catch_unwind().map(move |ended| ended.map_err(report).ok())
 }
 
 /// Spawns a loop, and starts it again after each panic.

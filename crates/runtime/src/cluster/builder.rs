@@ -5,13 +5,14 @@ use super::{
     extension::{Extend, Extended, Extension},
     feed,
     handle::{Cluster, Nodes},
+    own_runtime::OwnRuntime,
 };
 use crate::{
     catalog::Catalog,
     clock::Clock,
     config::{self, AddedKeys, Config, Settings, sections::warn_of_loopback},
     node::{Engines, Node, OpenEmpty, OpenGossip, OpenLinks, faults::FaultSwitch},
-    owner::hosted::Lease,
+    owner::{Threads, hosted::Lease},
     replica::{
         Registry, TaskContext, TaskError, TaskQueue,
         registry::{publisher::Publisher, typed_handler},
@@ -59,6 +60,7 @@ pub struct Builder {
     clock: Clock,
     extensions: Vec<Extend>,
     allows_faults: bool,
+    shares_runtime: bool,
     /// The Rust types of the entities. Two apps may use the same name for different types.
     entities: Vec<TypeId>,
     attachment: Option<Box<dyn Any + Send + Sync>>,
@@ -141,6 +143,7 @@ impl Builder {
             clock: Clock::default(),
             extensions: vec![Box::new(feed::register) as Extend],
             allows_faults: false,
+            shares_runtime: false,
             entities: Vec::new(),
             attachment: None,
             declared: BTreeSet::new(),
@@ -302,6 +305,13 @@ impl Builder {
         self
     }
 
+    /// Runs a node with a network on the caller's runtime, too. That saves wake-ups in a program whose code never blocks.
+    #[doc(hidden)]
+    pub fn share_runtime(mut self) -> Self {
+        self.shares_runtime = true;
+        self
+    }
+
     /// All that a node of this builder would have registered.
     pub(super) fn into_registry(self) -> Arc<Registry> {
         Extended::of(self.registry, &self.extensions).registry
@@ -312,6 +322,7 @@ impl Builder {
     pub async fn start(mut self) -> Result<Cluster, StartError> {
         let attachment: Option<Arc<dyn Any + Send + Sync>> = self.attachment.take().map(Arc::from);
         let is_in_process = matches!(self.kind, Kind::SingleNode(_) | Kind::InMemory { .. });
+        let needs_own_runtime = matches!(self.kind, Kind::Networked(_)) && !self.shares_runtime;
         self.registry.awaits_restore |= is_restore_awaited()?;
         if self.registry.awaits_restore {
             tracing::warn!("this node was started for a restore: a new cluster serves nothing until it has a backup");
@@ -322,13 +333,25 @@ impl Builder {
         // If this future is dropped, the nodes that have started stop again.
         let mut nodes = Nodes { all: Vec::new(), are_owned: true };
         let added = self.added_keys.clone();
-        for (released, engines, extended) in self.prepare()? {
+        for (released, engines, mut extended) in self.prepare()? {
+            let no_threads = |error| StartError::Failed(format!("cannot start threads: {error}"));
+            let own_runtime = needs_own_runtime.then(OwnRuntime::start).transpose().map_err(no_threads)?;
+            extended.owner_services.threads =
+                own_runtime.as_ref().map(|own| Threads { node: own.handle(), ..Threads::current() });
             let settings = Settings { released, added: added.clone() };
-            let app = (extended.registry.clone(), extended.owner_services.clone());
-            let node = Node::start(settings, app, engines).await.map_err(StartError::Failed)?;
-            node.attachment.get_or_init(|| attachment.clone());
-            extended.begin(&node);
-            nodes.all.push(node);
+            let attachment = attachment.clone();
+            let start = async move {
+                let app = (extended.registry.clone(), extended.owner_services.clone());
+                let node = Node::start(settings, app, engines).await?;
+                node.attachment.get_or_init(|| attachment);
+                extended.begin(&node);
+                Ok(node)
+            };
+            let started = match own_runtime {
+                Some(own) => own.run_node(Box::pin(start)).await,
+                None => start.await,
+            };
+            nodes.all.push(started.map_err(StartError::Failed)?);
         }
         if is_in_process { ready(Cluster::with(nodes)).await } else { Ok(Cluster::with(nodes)) }
     }

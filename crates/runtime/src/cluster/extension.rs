@@ -175,7 +175,7 @@ impl Extended {
             ActorKind::Entity.restarts(entity_type.name()).increment(0);
         }
         for (name, service) in self.services {
-            node.spawner().spawn_as(SERVICE, name, service(Cluster::of(vec![node.clone()])));
+            node.app_spawner().spawn_as(SERVICE, name, service(Cluster::of(vec![node.clone()])));
         }
     }
 }

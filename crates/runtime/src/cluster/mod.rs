@@ -15,6 +15,7 @@ mod hold;
 mod inspection;
 mod leaving;
 pub(crate) mod lists;
+pub(crate) mod own_runtime;
 mod owner_requests;
 mod ownership;
 mod receipt;

@@ -13,10 +13,13 @@ impl Node {
     /// Spawns the task that stops this node after [`Node::abandon`].
     pub(super) fn stop_when_abandoned(self: &Arc<Self>) {
         let release = Release(self.clone());
-        supervision::spawn(async move {
-            release.0.abandoned.cancelled().await;
-            release.0.shutdown().await;
-        });
+        supervision::spawn(async move { release.0.until_stopped().await });
+    }
+
+    /// Resolves when this node has stopped. It begins the stop of an abandoned node.
+    pub(crate) async fn until_stopped(&self) {
+        self.abandoned.cancelled().await;
+        self.shutdown().await;
     }
 
     /// Stops this node in the background.
@@ -30,7 +33,13 @@ impl Node {
         let escalate = move |panicked: supervision::Panicked| {
             node.upgrade().inspect(|node| node.lose_task(panicked.to_string()));
         };
-        Spawner { stop: self.stop.clone(), tasks: self.tasks.clone(), escalate: Arc::new(escalate) }
+        let runtime = self.threads.node.clone();
+        Spawner { runtime, stop: self.stop.clone(), tasks: self.tasks.clone(), escalate: Arc::new(escalate) }
+    }
+
+    /// Like [`Node::spawner`], for an app's tasks.
+    pub(crate) fn app_spawner(self: &Arc<Self>) -> Spawner {
+        Spawner { runtime: self.threads.app.clone(), ..self.spawner() }
     }
 
     /// Fails this node, which lacks one of its tasks. It is no longer ready, even if its process goes on.

@@ -66,7 +66,7 @@ use crate::{
     },
     clock::{Clock, ClusterClock},
     config::{Config, Settings},
-    owner::{FINISH_MAX, Services, ShardHost, jobs::queues::Queues},
+    owner::{FINISH_MAX, Services, ShardHost, Threads, jobs::queues::Queues},
     replica::Registry,
     replication::{Group, PeerClient, heartbeats, quiet::Quiet},
     request::Unavailable,
@@ -130,6 +130,7 @@ pub struct Node {
     quiet: Quiet,
     /// The services and tasks that apps run at the owner of each shard.
     pub(super) services: Services,
+    threads: Threads,
     /// See [`last_work`].
     awaited_services: TaskTracker,
     storage: Arc<dyn Storage>,
@@ -223,6 +224,7 @@ impl Node {
                 tokens: Arc::default(),
                 queues,
                 quiet: Quiet::for_node(),
+                threads: services.threads(),
                 services,
                 awaited_services: TaskTracker::new(),
                 storage,

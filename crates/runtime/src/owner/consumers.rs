@@ -58,7 +58,7 @@ impl ConsumerReport {
             progress.handling_since_ms = Some(now_ms);
         });
         let code = Code::Consumer(self.key.entity_type.clone());
-        let handler = self.session.machine.app_code().drive(&code, &self.key, handler);
+        let handler = self.session.threads.app_code.drive(&code, &self.key, handler);
         let handled = supervision::watch("consumer", &self.key.entity_type, handler).await;
         let handled = handled.unwrap_or_else(|panicked| Err(panicked.message));
         self.change(|progress, _| progress.handling_since_ms = None);

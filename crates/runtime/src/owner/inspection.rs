@@ -445,7 +445,7 @@ impl ShardHost {
         tokio::select! {
             biased;
             () = run.cancelled() => Answer::NotOwner { hint: self.not_owner() },
-            answer = service.answer(request) => match answer {
+            answer = session.threads.on_app(service.answer(request)) => match answer.unwrap_or(Err(NoReply::Panicked)) {
                 Ok(reply) => Answer::Service(reply.into()),
                 Err(NoReply::BadRequest(error)) => Answer::NoSuchService(error.to_string()),
                 Err(NoReply::BadReply(error)) => {

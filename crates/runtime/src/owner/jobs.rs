@@ -309,10 +309,10 @@ impl Attempts {
         // The handler runs in its own tokio task, so that a panic counts as a failed attempt. The attempt keeps its
         // permit until that task has ended.
         let span = tracing::debug_span!("attempt", number = context.attempt);
-        let app_code = self.session.machine.app_code().clone();
+        let app_code = self.session.threads.app_code.clone();
         let (code, entity) = (Code::Handler(task.handler.as_str().into()), self.from.clone());
         #[expect(clippy::disallowed_methods, reason = "the attempt joins it, and reports its panic")]
-        let running = tokio::spawn(Traceparent::run(None, span, async move {
+        let running = self.session.threads.app.spawn(Traceparent::run(None, span, async move {
             let _turn = turn;
             app_code.drive(&code, &entity, pin!(async move { handler(context, payload).await })).await
         }));

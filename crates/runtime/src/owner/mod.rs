@@ -38,6 +38,7 @@ mod scheduler;
 pub mod services;
 pub mod session;
 mod spawner;
+mod threads;
 mod timers;
 mod turns;
 
@@ -48,3 +49,4 @@ pub use inspection::{Answer, Ask, ShardRequest};
 pub use other_shards::OtherShards;
 pub use services::Services;
 pub use spawner::Spawner;
+pub use threads::Threads;

@@ -1,7 +1,7 @@
 //! A session of an owner: everything that runs for a shard while this node leads it in one term.
 
 use super::{
-    OtherShards,
+    OtherShards, Threads,
     actor::InFlight,
     bulk_writes,
     consumers::Consumers,
@@ -60,6 +60,7 @@ pub struct Session {
     /// Held during an operator's change, so that there is only one at a time.
     pub by_operator: tokio::sync::Mutex<()>,
     pub stop: CancellationToken,
+    pub(super) threads: Threads,
     /// True if the hold of the shard was complete when the session began: see [`super::hold`].
     pub(super) is_held: bool,
     /// The shard's access when the session began: see [`super::moving`].
@@ -165,6 +166,7 @@ impl Session {
             tasks: jobs::RunningTasks::default(),
             by_operator: tokio::sync::Mutex::default(),
             stop,
+            threads: services.threads(),
             is_held,
             access,
             number,
@@ -214,16 +216,19 @@ impl Session {
     /// The task is boxed, because the futures that wrap it would otherwise copy it.
     fn spawn_boxed(&self, name: &'static str, task: BoxFuture<'static, ()>) {
         let (stop, lost) = (self.stop.clone(), self.lost.clone());
-        supervision::spawn(self.running.track_future(async move {
-            tokio::select! {
-                () = stop.cancelled() => return,
-                ended = supervision::watch(supervision::TASK, name, task) => if ended.is_ok() { return },
-            }
-            // The rest of the session serves meanwhile.
-            if Box::pin(tokio::time::timeout(RESTART_PAUSE, stop.cancelled())).await.is_err() {
-                lost.tell();
-            }
-        }));
+        supervision::spawn_on(
+            &self.threads.node,
+            self.running.track_future(async move {
+                tokio::select! {
+                    () = stop.cancelled() => return,
+                    ended = supervision::watch(supervision::TASK, name, task) => if ended.is_ok() { return },
+                }
+                // The rest of the session serves meanwhile.
+                if Box::pin(tokio::time::timeout(RESTART_PAUSE, stop.cancelled())).await.is_err() {
+                    lost.tell();
+                }
+            }),
+        );
     }
 
     /// Lets running jobs finish, and then services and hosted actors. None begins again until the result is dropped.

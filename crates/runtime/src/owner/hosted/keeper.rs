@@ -4,7 +4,7 @@
 
 use super::{
     Actors,
-    code::{Message, Started},
+    code::Message,
     lease::Holder,
     mailbox::Cast,
     slot::{InstanceNotes, Phase, Slot},
@@ -18,8 +18,10 @@ use crate::{
     replica::applied::dead_letters::shorten,
     request::Unavailable,
 };
+use futures::future::BoxFuture;
 use quorate_entity::EntityKey;
 use quorate_net::__private::supervision::{self, Backoff};
+use ractor::ActorCell;
 use std::{
     convert::Infallible,
     sync::{Arc, OnceLock},
@@ -29,6 +31,7 @@ use tokio::{
     sync::OwnedSemaphorePermit,
     time::{Instant, sleep_until, timeout},
 };
+use tokio_util::task::AbortOnDropHandle;
 
 /// A `pre_start` that takes longer counts as a failure.
 const START_MAX: Duration = Duration::from_secs(60);
@@ -55,19 +58,27 @@ type Leaving = OnceLock<Stop>;
 
 impl Keeper {
     pub fn spawn_always(self, lease: EntityKey) {
-        supervision::spawn(self.session.running.clone().track_future(async move {
-            self.actors.of.node_stopped.run_until_cancelled(Box::pin(self.keep_always(lease))).await;
-            self.close();
-        }));
+        let runtime = self.session.threads.node.clone();
+        supervision::spawn_on(
+            &runtime,
+            self.session.running.clone().track_future(async move {
+                self.actors.of.node_stopped.run_until_cancelled(Box::pin(self.keep_always(lease))).await;
+                self.close();
+            }),
+        );
     }
 
     pub fn spawn_on_demand(self, place: OwnedSemaphorePermit) {
-        supervision::spawn(self.session.running.clone().track_future(async move {
-            self.actors.of.node_stopped.run_until_cancelled(Box::pin(self.keep_on_demand())).await;
-            self.close();
-            drop(place);
-            self.actors.slots.lock().remove(&self.slot.key.id);
-        }));
+        let runtime = self.session.threads.node.clone();
+        supervision::spawn_on(
+            &runtime,
+            self.session.running.clone().track_future(async move {
+                self.actors.of.node_stopped.run_until_cancelled(Box::pin(self.keep_on_demand())).await;
+                self.close();
+                drop(place);
+                self.actors.slots.lock().remove(&self.slot.key.id);
+            }),
+        );
     }
 
     /// ONE-INSTANCE: an actor runs only under a lease, which is released only after its end.
@@ -182,14 +193,9 @@ impl Keeper {
         };
         self.slot.lock().instance = InstanceNotes::default();
         self.slot.set(Phase::Starting);
-        let mut instance = tokio::select! {
-            biased;
-            _ = self.until_stop(lease, leaving) => return End::Stopped,
-            () = self.slot.until_restart() => return self.note(RESTARTED, End::Stopped),
-            started = Box::pin(self.start(fence)) => match started {
-                Ok((actor, task)) => Instance { actor, task },
-                Err(error) => return self.fail_to_start(&error),
-            },
+        let mut instance = match Box::pin(self.start(fence, lease, leaving)).await {
+            Ok(instance) => instance,
+            Err(end) => return end,
         };
         self.slot.set(Phase::Running { actor: instance.actor.clone(), fence });
         let stop = tokio::select! {
@@ -209,11 +215,46 @@ impl Keeper {
         self.judge(ended, stop.is_some(), lease.is_some())
     }
 
-    async fn start(&self, fence: u64) -> Result<Started, String> {
-        let supervisor = self.actors.supervisor.cell().await.map_err(|error| error.to_string())?;
-        let watcher = Watcher { slot: self.slot.clone(), app_code: self.session.machine.app_code().clone() };
-        let started = timeout(START_MAX, self.actors.of.code.start(watcher, fence, supervisor)).await;
-        started.map_err(|_| format!("it has not started within {START_MAX:?}"))?
+    /// ONE-INSTANCE: after an error, none of the app's code runs any more.
+    async fn start(&self, fence: u64, lease: Option<&Holder<'_>>, leaving: &Leaving) -> Result<Instance, End> {
+        let interruption = async {
+            tokio::select! {
+                biased;
+                _ = self.until_stop(lease, leaving) => End::Stopped,
+                () = self.slot.until_restart() => self.note(RESTARTED, End::Stopped),
+            }
+        };
+        let mut starting = None;
+        let started = async {
+            let supervisor = self.actors.supervisor.cell().await.map_err(|error| error.to_string())?;
+            let task = supervision::spawn_on(&self.session.threads.app, self.start_actor(fence, supervisor));
+            let ended = starting.insert(AbortOnDropHandle::new(task)).await;
+            ended.ok().flatten().ok_or("its start was cancelled")?
+        };
+        let end = tokio::select! {
+            biased;
+            end = interruption => end,
+            started = started => return started.map_err(|error: String| self.fail_to_start(&error)),
+        };
+        if let Some(task) = starting {
+            task.abort();
+            if let Ok(Some(Ok(mut instance))) = task.await {
+                instance.actor.kill();
+                _ = (&mut instance.task).await;
+                self.actors.supervisor.take_end(instance.actor.get_id()).await;
+            }
+        }
+        Err(end)
+    }
+
+    fn start_actor(&self, fence: u64, supervisor: ActorCell) -> BoxFuture<'static, Result<Instance, String>> {
+        let watcher = Watcher { slot: self.slot.clone(), app_code: self.session.threads.app_code.clone() };
+        let of = self.actors.of.clone();
+        Box::pin(async move {
+            let started = timeout(START_MAX, of.code.start(watcher, fence, supervisor)).await;
+            let (actor, task) = started.map_err(|_| format!("it has not started within {START_MAX:?}"))??;
+            Ok(Instance { actor, task })
+        })
     }
 
     async fn until_stop(&self, lease: Option<&Holder<'_>>, leaving: &Leaving) -> Stop {

@@ -53,6 +53,8 @@ pub struct Cast {
     pub receipt: Answer,
     /// Keeps the reply port open, because an actor may treat a closed one as an error.
     pub reply: Option<Reply>,
+    /// RELEASED-IS-FOREVER: only a tell counts against `waiting_max`, because released programs send any number of the others.
+    pub is_tell: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -81,10 +83,18 @@ impl Mailbox {
         (self.last_number, answer)
     }
 
-    /// Number of requests that have not ended.
-    pub fn len(&self) -> usize {
-        let handled = self.handling.as_ref().is_some_and(|handling| handling.holds_place);
-        self.queue.len() + self.sent.len() + self.open.len() + usize::from(handled)
+    /// True if `limit` requests have not ended. Of the casts, only tells count.
+    pub fn is_full(&self, limit: usize) -> bool {
+        let holder = self.handling.as_ref().filter(|handling| handling.holds_place);
+        let handled = holder.and_then(|handling| handling.request.as_ref());
+        let all = self.queue.len() + self.sent.len() + self.open.len() + usize::from(handled.is_some());
+        if all < limit {
+            return false;
+        }
+        let queued = self.queue.iter().map(|(request, _)| request);
+        let requests = queued.chain(self.sent.iter().map(|(request, _)| request)).chain(handled);
+        let counted = requests.filter(|request| request.cast.as_ref().is_none_or(|cast| cast.is_tell));
+        counted.count() + self.open.len() >= limit
     }
 
     pub fn has_queued(&self) -> bool {

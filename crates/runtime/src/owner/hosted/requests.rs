@@ -176,7 +176,8 @@ fn reply_or_cast(reply: Replying, ask: &ActorAsk, awaited: Awaited) -> (Option<R
         (Awaited::Reply, Replying::Now(reply)) => (answer_with(reply), None),
         (Awaited::Mailbox, reply) => (Answer::Service(Bytes::new()), reply.later()),
     };
-    (None, Some(Cast { request: ask.request.clone(), time: ask.time_left, receipt, reply }))
+    let is_tell = awaited == Awaited::Mailbox;
+    (None, Some(Cast { request: ask.request.clone(), time: ask.time_left, receipt, reply, is_tell }))
 }
 
 fn answer_with(reply: Option<Vec<u8>>) -> Answer {

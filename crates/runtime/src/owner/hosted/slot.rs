@@ -117,7 +117,7 @@ impl Slot {
         if state.leaving.is_some() {
             return Err(NotAdmitted::Leaving);
         }
-        if state.mailbox.len() >= waiting_max {
+        if cast.as_ref().is_none_or(|cast| cast.is_tell) && state.mailbox.is_full(waiting_max) {
             return Err(Unavailable::actor_limit("waiting_max", &self.key.entity_type).into());
         }
         let is_cast = cast.is_some();

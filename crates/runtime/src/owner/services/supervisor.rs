@@ -7,7 +7,7 @@
 //! A panic in [`OwnerService::answer`] fails only that request. So no caller can make a service restart.
 
 use super::{OwnedShard, OwnerService};
-use crate::owner::{hosted::HostedTypes, session::Session};
+use crate::owner::{Threads, hosted::HostedTypes, session::Session};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorate_entity::{codec, wire};
@@ -24,6 +24,8 @@ pub struct Services {
     by_name: BTreeMap<&'static str, Opener>,
     tasks: Vec<(&'static str, Opener)>,
     pub hosted: HostedTypes,
+    /// `None`: the node and its app share the runtime on which the node starts.
+    pub threads: Option<Threads>,
 }
 
 /// Starts a service or a task. Only a service has a result.
@@ -80,6 +82,11 @@ impl Services {
         self.tasks.push((type_name::<Fut>(), Arc::new(start)));
     }
 
+    /// Call it on the node's runtime.
+    pub fn threads(&self) -> Threads {
+        self.threads.clone().unwrap_or_else(Threads::current)
+    }
+
     /// Opens all of them before it returns.
     pub fn open(&self, session: &Arc<Session>) {
         session.services.lock().extend(self.by_name.keys().map(|name| (*name, None)));
@@ -94,17 +101,24 @@ impl Run {
     /// Runs a task until this run ends. Its panic ends the run.
     pub fn spawn(&self, session: &Session, task: BoxFuture<'static, ()>) {
         let Self { name, ended } = self.clone();
-        supervision::spawn(session.running.track_future(async move {
-            tokio::select! {
-                () = ended.cancelled() => {}
-                result = supervision::watch(KIND, name, task) => result.unwrap_or_else(|_| ended.cancel()),
-            }
-        }));
+        supervision::spawn_on(
+            &session.threads.app,
+            session.running.track_future(async move {
+                tokio::select! {
+                    () = ended.cancelled() => {}
+                    result = supervision::watch(KIND, name, task) => result.unwrap_or_else(|_| ended.cancel()),
+                }
+            }),
+        );
     }
 
     fn begin(session: &Arc<Session>, name: &'static str, opener: &Opener) -> Self {
         let run = Self { name, ended: session.stop.child_token() };
-        match supervision::guard(KIND, name, || opener(OwnedShard(session.clone(), run.clone()))) {
+        let open = || {
+            let _spawns_at_app = session.threads.app.enter();
+            opener(OwnedShard(session.clone(), run.clone()))
+        };
+        match supervision::guard(KIND, name, open) {
             Ok(Some(service)) => {
                 let mut open = session.services.lock();
                 // A session that has closed must not be kept alive by a service.
