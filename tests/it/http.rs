@@ -1,5 +1,7 @@
 //! The HTTP contract over clusters in memory: requests go straight into the router.
 
+mod accounts;
+mod audit_log;
 mod backorders;
 mod backup;
 mod bad_input;
@@ -27,6 +29,7 @@ mod parcels;
 mod payments;
 mod receiver;
 mod reservations;
+mod restored_settings;
 mod restored_versions;
 mod restored_webhooks;
 mod retention;
@@ -42,6 +45,7 @@ mod tasks;
 mod tokens;
 mod webhooks;
 mod work;
+mod work_lists;
 
 use crate::support::{card_gateway, documented, https};
 use axum::{

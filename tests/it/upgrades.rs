@@ -19,7 +19,16 @@ const WATCH: Duration = Duration::from_secs(3);
 async fn takes_effect(feature: Feature, node: &Node) -> bool {
     match feature {
         Feature::StoredProtocol => node.accepts_from(NEW),
-        Feature::RetentionProgress | Feature::RestoreBesideFeed => node.cluster.supports(feature),
+        Feature::RetentionProgress
+        | Feature::RestoreBesideFeed
+        | Feature::SuspendedTokens
+        | Feature::RestoredSettings
+        | Feature::BackupOutcomes
+        | Feature::Accounts
+        | Feature::WorkLists
+        | Feature::QueuedBaskets
+        | Feature::SkippedWorkflows
+        | Feature::ReturnedRate => node.cluster.supports(feature),
     }
 }
 

@@ -1,0 +1,1 @@
+//! The account of an order: credits, undone payments and lost disputes.

@@ -1,0 +1,1 @@
+//! A restore into a cluster whose shared settings differ from those of the backup.
