@@ -3,11 +3,12 @@
 use super::{
     Failure,
     args::Operator,
-    operator::{accept, ask, client, failure, list, new_key, text},
+    operator::{accept, ask, client, failure, get, list, new_key, text},
     output,
     table::Table,
 };
 use hyper::Method;
+use quorate_client::node::Client;
 use quorate_http::{
     __private::{check_scope, check_token_name, token_hash},
     auth::Role,
@@ -22,6 +23,7 @@ Examples:
   quorate tokens create mailer --role write --only queues:mail      for the worker of one queue
   quorate tokens create web --role write --only checkout --only 'documents:*'
   quorate tokens revoke mailer
+  quorate tokens resume --all                                       after a restore
 A change takes effect within 2 s, without a restart. It needs a token with the role `admin`.")]
 pub(super) struct Tokens {
     #[command(subcommand)]
@@ -53,6 +55,17 @@ enum Command {
         #[command(flatten)]
         operator: Operator,
     },
+    /// Let a token from a restored backup work again
+    Resume {
+        /// Its name, as `quorate tokens list` shows it
+        #[arg(required_unless_present = "all", conflicts_with = "all")]
+        name: Option<String>,
+        /// Resume all suspended tokens. First revoke those that were revoked after the backup
+        #[arg(long)]
+        all: bool,
+        #[command(flatten)]
+        operator: Operator,
+    },
 }
 
 pub(super) async fn run(args: &Tokens) -> Result<(), Failure> {
@@ -60,7 +73,8 @@ pub(super) async fn run(args: &Tokens) -> Result<(), Failure> {
         Command::Create { name, role, only, operator } => {
             let token = new_secret();
             let body = json!({"role": role, "scopes": only, "sha256": token_hash(token.as_bytes())});
-            let mut answer = send(operator, Method::PUT, name, Some(body.to_string())).await?;
+            let path = path_of(name)?;
+            let mut answer = send(&client(&operator.target).await?, Method::PUT, &path, Some(body.to_string())).await?;
             if operator.json {
                 answer["token"] = token.into();
                 return output::answer(&answer.to_string());
@@ -70,13 +84,25 @@ pub(super) async fn run(args: &Tokens) -> Result<(), Failure> {
         }
         Command::List(operator) => {
             let answer = ask(&operator.target, TOKENS).await?;
-            output::answer(&if operator.json { answer.to_string() } else { render(&answer) })
+            output::answer(&if operator.json { answer.to_string() } else { render(list(&answer)) })
         }
         Command::Revoke { name, operator } => {
-            let answer = send(operator, Method::DELETE, name, None).await?;
+            let path = path_of(name)?;
+            let answer = send(&client(&operator.target).await?, Method::DELETE, &path, None).await?;
             output::answer(&if operator.json { answer.to_string() } else { format!("the token `{name}` is revoked") })
         }
+        Command::Resume { name: Some(name), operator, .. } => {
+            let answer = resume(&client(&operator.target).await?, name).await?;
+            output::answer(&if operator.json { answer.to_string() } else { render_resumed(&answer) })
+        }
+        Command::Resume { name: None, operator, .. } => resume_all(operator).await,
     }
+}
+
+/// The suspended tokens, as the list of tokens has them. A node of an older version has none.
+pub(super) async fn suspended(client: &Client) -> Result<Vec<Value>, Failure> {
+    let all = get(client, TOKENS).await?;
+    Ok(list(&all).iter().filter(|token| token["suspended"] == true).cloned().collect())
 }
 
 /// 256 bits from a cryptographic generator, in hexadecimal.
@@ -84,26 +110,56 @@ pub(super) fn new_secret() -> String {
     format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>())
 }
 
-async fn send(operator: &Operator, method: Method, name: &str, body: Option<String>) -> Result<Value, Failure> {
+async fn resume_all(operator: &Operator) -> Result<(), Failure> {
+    let client = client(&operator.target).await?;
+    let mut resumed = Vec::new();
+    for token in suspended(&client).await? {
+        let answer = resume(&client, &text(&token["name"])).await?;
+        if !operator.json {
+            output::answer(&render_resumed(&answer))?;
+        }
+        resumed.push(answer);
+    }
+    if operator.json {
+        return output::answer(&json!({"data": resumed}).to_string());
+    }
+    if resumed.is_empty() { output::answer("no token is suspended") } else { Ok(()) }
+}
+
+async fn resume(client: &Client, name: &str) -> Result<Value, Failure> {
+    send(client, Method::DELETE, &format!("{}/suspension", path_of(name)?), None).await
+}
+
+fn path_of(name: &str) -> Result<String, Failure> {
     // The message does not quote the name, which may be a token by mistake.
     check_token_name(name).map_err(|fix| Failure::usage(format!("that is not the name of a token; {fix}")))?;
-    let client = client(&operator.target).await?;
-    let path = format!("{TOKENS}/{name}");
-    let sent = client.send(method, &path, &[("idempotency-key", &new_key())], body).await;
-    accept(&client.url(), &path, &sent.map_err(|error| failure(&error))?)
+    Ok(format!("{TOKENS}/{name}"))
+}
+
+async fn send(client: &Client, method: Method, path: &str, body: Option<String>) -> Result<Value, Failure> {
+    let sent = client.send(method, path, &[("idempotency-key", &new_key())], body).await;
+    accept(&client.url(), path, &sent.map_err(|error| failure(&error))?)
 }
 
 fn scope(text: &str) -> Result<String, &'static str> {
     check_scope(text).map(|()| text.to_owned())
 }
 
-fn render(tokens: &Value) -> String {
-    let mut table = Table::new(&["NAME", "ROLE", "CREATED", "ONLY"]);
-    for token in list(tokens) {
+fn render_resumed(token: &Value) -> String {
+    format!("the token `{}` works", text(&token["name"]))
+}
+
+/// A table of tokens. It has the column STATE only if one of them is suspended.
+pub(super) fn render(tokens: &[Value]) -> String {
+    let has_suspended = tokens.iter().any(|token| token["suspended"] == true);
+    let columns = if has_suspended { 5 } else { 4 };
+    let mut table = Table::new(&["NAME", "ROLE", "CREATED", "ONLY", "STATE"][..columns]);
+    for token in tokens {
         let created = token["created_at"].as_str().unwrap_or("in http.tokens").to_owned();
         let scopes: Vec<String> = list(&token["scopes"]).iter().map(text).collect();
         let scopes = if scopes.is_empty() { "-".into() } else { scopes.join(" ") };
-        table.row(vec![text(&token["name"]), text(&token["role"]), created, scopes]);
+        let state = if token["suspended"] == true { "suspended" } else { "works" };
+        table.row([text(&token["name"]), text(&token["role"]), created, scopes, state.into()][..columns].to_vec());
     }
     table.render()
 }

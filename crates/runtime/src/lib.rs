@@ -49,8 +49,8 @@ pub use config::Config;
 pub mod __private {
     pub use crate::{
         admission::{as_one_request, begin_long_wait},
-        catalog::{KnownTokens, SharedSettings, StoredToken, TokenChange, TokenRefusal},
-        cluster::{lists::Searched, own_runtime::multi_threaded},
+        catalog::{KnownTokens, SharedSettings, StoredToken, TokenChange, TokenEntry, TokenRefusal},
+        cluster::lists::Searched,
         config::{added::AddedKeys, sections::warn_of_loopback},
         features::{Feature, NotUpgraded},
         owner::{

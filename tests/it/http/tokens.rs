@@ -1,5 +1,7 @@
 //! Access tokens: each role on each kind of route, and rejected requests.
 
+mod restored;
+
 use super::{Answer, Shop, order, routes_table::routes};
 use axum::{
     Router,
@@ -14,6 +16,7 @@ use quorate::{
         auth::{Role, TokenOptions},
     },
 };
+use quorate_http::__private::token_hash;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use tower::ServiceExt;
@@ -42,6 +45,24 @@ async fn guarded() -> Shop {
     let options = Options { tokens: tokens(), ..Options::default() };
     shop.routers[0] = shop.cluster.node_router(&options);
     shop
+}
+
+/// A cluster that has the tokens in its own configuration, and so accepts stored ones, too.
+pub(super) async fn with_stored_tokens(nodes: usize) -> Shop {
+    let builder = Cluster::in_memory(nodes).configure(|config| config.http.tokens = tokens());
+    let mut shop = Shop::start_with_work(builder, nodes).await;
+    let options = Options { tokens: tokens(), ..Options::default() };
+    shop.routers = (0..nodes).map(|node| shop.cluster.on_node(node).node_router(&options)).collect();
+    shop
+}
+
+/// Stores a token, and returns its text.
+pub(super) async fn create_token(shop: &Shop, name: &str, role: &str, scopes: &[&str]) -> String {
+    let token = format!("the-stored-token-of-{name}");
+    let body = json!({"role": role, "scopes": scopes, "sha256": token_hash(token.as_bytes())});
+    let put = shop.send("PUT", &format!("/admin/v1/tokens/{name}")).json(&body);
+    put.header("authorization", &format!("Bearer {ADMIN}")).await_answer().await.is(200);
+    token
 }
 
 async fn ask(shop: &Shop, method: &str, path: &str, token: &str) -> Answer {

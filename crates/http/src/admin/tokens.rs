@@ -1,4 +1,4 @@
-//! The routes that create, list and revoke access tokens. A client makes the token, and sends only its hash.
+//! The routes that create, list, resume and revoke access tokens. A client makes the token, and sends only its hash.
 
 use crate::{
     api::{
@@ -23,13 +23,13 @@ use axum::{
     extract::{Path, State},
     http::Uri,
 };
-use quorate_runtime::__private::{StoredToken, TokenChange, TokenRefusal};
+use quorate_runtime::__private::{Feature, StoredToken, TokenChange, TokenEntry, TokenRefusal};
 use quorate_telemetry::__private::program;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 pub fn routes() -> Routes {
-    routes![create, list, revoke]
+    routes![create, list, resume, revoke]
 }
 
 /// A new token.
@@ -72,6 +72,16 @@ pub struct ListedToken {
     stored: bool,
     #[schema(format = DateTime)]
     created_at: Option<String>,
+    /// True if the token comes from a restored backup, and does not work until it is resumed.
+    suspended: bool,
+}
+
+/// A token that works.
+#[derive(Serialize, ToSchema)]
+pub struct ResumedToken {
+    name: String,
+    /// Always false.
+    suspended: bool,
 }
 
 /// A token that no longer works.
@@ -84,8 +94,9 @@ pub struct RevokedToken {
 
 /// Create an access token.
 ///
-/// It works within 2 s on every node that reaches the majority. Repeating the request changes nothing. 409 if another
-/// token has the name, or if the node has no `http.tokens` and so asks for none.
+/// It works within 2 s on every node that reaches the majority. Repeating the request changes nothing. A suspended token
+/// with the same name or text is replaced. 409 if another token has the name, or if the node has no `http.tokens` and so
+/// asks for none.
 #[utoipa::path(
     put, operation_id = "create_token", path = "/admin/v1/tokens/{name}", tag = "administration",
     params(("name" = String, Path, example = "mailer"), KeyHeader),
@@ -116,19 +127,39 @@ pub async fn create(Path(name): Path<String>, change: Change<CreateToken>) -> Re
 pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<ListedToken>>, Problem> {
     Params::none(&uri)?;
     let mut data = Vec::new();
-    for token in api.cluster.stored_tokens().await? {
+    for TokenEntry { token, is_suspended } in api.cluster.stored_tokens().await? {
         data.push(ListedToken {
             token: TokenView::of(&token),
             stored: true,
             created_at: Some(rfc3339(token.created_at_ms)),
+            suspended: is_suspended,
         });
     }
     for entry in &api.options.tokens {
         let token = TokenView { name: entry.name.clone(), role: entry.role.to_string(), scopes: Vec::new() };
-        data.push(ListedToken { token, stored: false, created_at: None });
+        data.push(ListedToken { token, stored: false, created_at: None, suspended: false });
     }
     data.sort_by(|one, other| one.token.name.cmp(&other.token.name));
     Ok(Json(List { data, has_more: false }))
+}
+
+/// Resume an access token.
+///
+/// A restore brings back the tokens of its backup as suspended, because some may have been revoked since. A resumed token
+/// works within 2 s. Resuming a token that works changes nothing. 409 for an entry of `http.tokens`.
+#[utoipa::path(
+    delete, operation_id = "resume_token", path = "/admin/v1/tokens/{name}/suspension", tag = "administration",
+    params(("name" = String, Path, example = "mailer"), KeyHeader),
+    responses((status = 200, description = "It works", body = ResumedToken), (status = 409, response = ProblemResponse))
+)]
+pub async fn resume(
+    Path(name): Path<String>,
+    OptionalChange(change): OptionalChange<Nothing>,
+) -> Result<Json<ResumedToken>, Problem> {
+    check_existing_name(&name)?;
+    change.api.cluster.require(Feature::SuspendedTokens)?;
+    store(&name, change.map(|_| TokenChange::Resume(name.clone()))).await?;
+    Ok(Json(ResumedToken { name, suspended: false }))
 }
 
 /// Revoke an access token.
@@ -143,10 +174,14 @@ pub async fn revoke(
     Path(name): Path<String>,
     OptionalChange(change): OptionalChange<Nothing>,
 ) -> Result<Json<RevokedToken>, Problem> {
-    check_name(&name)
-        .map_err(|_| Problem::new(Code::NotFound, "there is no such token; give its name, not its text"))?;
+    check_existing_name(&name)?;
     store(&name, change.map(|_| TokenChange::Revoke(name.clone()))).await?;
     Ok(Json(RevokedToken { name, revoked: true }))
+}
+
+/// The problem does not quote the name, which may be a token by mistake.
+fn check_existing_name(name: &str) -> Result<(), Problem> {
+    check_name(name).map_err(|_| Problem::new(Code::NotFound, "there is no such token; give its name, not its text"))
 }
 
 async fn store(name: &str, change: Change<TokenChange>) -> Result<(), Problem> {

@@ -44,8 +44,8 @@ use axum::{
 };
 use parking_lot::Mutex;
 use quorate_net::{__private::supervision::spawn_restarting, files::Reloaded};
-use quorate_runtime::__private::KnownTokens;
-use quorate_telemetry::names;
+use quorate_runtime::__private::{KnownTokens, TokenEntry};
+use quorate_telemetry::{__private::program, names};
 use scoped::ScopedRoute;
 use serde_json::json;
 use std::{path::PathBuf, sync::Arc};
@@ -133,7 +133,7 @@ impl Guard {
     /// The token of a request, if its role suffices.
     fn admit(&self, headers: &HeaderMap, needs: Role) -> Result<Caller, Refusal> {
         let token = presented(headers)?;
-        let caller = self.find_configured(token).or_else(|| self.find_stored(token)).ok_or(Refusal::UnknownToken)?;
+        let caller = self.find_configured(token).map_or_else(|| self.find_stored(token), Ok)?;
         if caller.role < needs {
             return Err(Refusal::Role { name: caller.name.to_string(), has: caller.role, needs });
         }
@@ -147,13 +147,15 @@ impl Guard {
         Some(Caller { name: known.name.clone(), role: known.role, fingerprint, rights: Rights::default() })
     }
 
-    fn find_stored(&self, token: &[u8]) -> Option<Caller> {
-        if !(LEN_MIN..=LEN_MAX).contains(&token.len()) {
-            return None;
+    fn find_stored(&self, token: &[u8]) -> Result<Caller, Refusal> {
+        let stored = self.stored.as_ref().filter(|_| (LEN_MIN..=LEN_MAX).contains(&token.len()));
+        let TokenEntry { token, is_suspended } =
+            stored.and_then(|all| all.find(&hash(token))).ok_or(Refusal::UnknownToken)?;
+        if is_suspended {
+            return Err(Refusal::Suspended { name: token.name.clone() });
         }
-        let stored = self.stored.as_ref()?.find(&hash(token))?;
-        let role = Role::parse(&stored.role)?;
-        Some(Caller { name: stored.name.as_str().into(), role, fingerprint: None, rights: Rights::of_token(stored) })
+        let role = Role::parse(&token.role).ok_or(Refusal::UnknownToken)?;
+        Ok(Caller { name: token.name.as_str().into(), role, fingerprint: None, rights: Rights::of_token(token) })
     }
 }
 
@@ -190,6 +192,10 @@ enum Refusal {
     NoToken,
     /// An unknown token, or a value that cannot be a token.
     UnknownToken,
+    /// The token comes from a restored backup.
+    Suspended {
+        name: String,
+    },
     Role {
         name: String,
         has: Role,
@@ -203,6 +209,7 @@ impl Refusal {
         match self {
             Self::NoToken => "no_token",
             Self::UnknownToken => "unknown_token",
+            Self::Suspended { .. } => "suspended",
             Self::Role { .. } => "role",
         }
     }
@@ -224,6 +231,13 @@ impl Refusal {
                 Problem::new(Code::Unauthorized, format!("{what} needs a token: send `Authorization: Bearer …`"))
             }
             Self::UnknownToken => Problem::new(Code::Unauthorized, "this node does not know the token"),
+            Self::Suspended { name } => {
+                let detail = format!(
+                    "the token `{name}` is suspended, because it comes from a restored backup; an operator ends that with \
+                     `quorate tokens resume {name}`"
+                );
+                Problem::new(Code::Unauthorized, program::named(&detail)).with("reason", json!("suspended"))
+            }
             Self::Role { name, has, needs } => {
                 let detail = format!("{what} needs a token with the role `{needs}`; `{name}` has `{has}`");
                 Problem::new(Code::Forbidden, detail).with("needs", json!(needs)).with("role", json!(has))
@@ -235,7 +249,7 @@ impl Refusal {
     fn challenge(&self) -> String {
         match self {
             Self::NoToken => "Bearer realm=\"quorate\"".into(),
-            Self::UnknownToken => "Bearer realm=\"quorate\", error=\"invalid_token\"".into(),
+            Self::UnknownToken | Self::Suspended { .. } => "Bearer realm=\"quorate\", error=\"invalid_token\"".into(),
             Self::Role { needs, .. } => {
                 format!("Bearer realm=\"quorate\", error=\"insufficient_scope\", scope=\"{needs}\"")
             }

@@ -22,5 +22,5 @@ pub use identity::{Identity, LastStart, View, load_instance};
 pub use layouts::{Layout, Layouts, MOVES_MAX, Move, MoveStep};
 pub use placement::{affinity, plan};
 pub use shared_settings::SharedSettings;
-pub use tokens::{KnownTokens, StoredToken, TokenChange, TokenRefusal};
+pub use tokens::{KnownTokens, StoredToken, TokenChange, TokenEntry, TokenRefusal};
 pub use types::{Incarnation, LogEnd, Member, Placement, Start};

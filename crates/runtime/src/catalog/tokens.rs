@@ -1,7 +1,9 @@
 //! The access tokens that the cluster stores. The HTTP interface gives roles and scopes their meaning.
 //!
-//! They are a part of the catalog, of which every node has a copy. So a node knows them without a quorum, and a restore
-//! brings no revoked token back.
+//! They are a part of the catalog, of which every node has a copy. So a node knows them without a quorum.
+//!
+//! A backup may have tokens that were revoked after it was taken. So a restore stores them as suspended, and they work
+//! only after an operator has resumed them.
 
 use super::View;
 use parking_lot::RwLock;
@@ -36,10 +38,26 @@ pub struct StoredToken {
 /// A change of the stored tokens.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum TokenChange {
-    /// Stores a token under the hash of its text. Repeating it changes nothing.
+    /// Stores a token under the hash of its text. Repeating it changes nothing. It replaces suspended tokens with the same
+    /// name or text.
     Create(String, StoredToken),
     /// Removes the token with this name.
     Revoke(String),
+    /// Replaces the suspended tokens by these. It leaves out those whose name or text is in use. Needs protocol 6.
+    Restore(BTreeMap<String, StoredToken>),
+    /// Ends the suspension of the token with this name, if it has one. Needs protocol 6.
+    Resume(String),
+}
+
+/// A token with its state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TokenEntry {
+    /// The token.
+    #[serde(flatten)]
+    pub token: Arc<StoredToken>,
+    /// True from a restore until an operator resumes the token. Needs format 6 unless it is false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_suspended: bool,
 }
 
 /// The reason why the tokens were not changed.
@@ -56,7 +74,7 @@ pub enum TokenRefusal {
 
 /// The tokens by their hashes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Tokens(Arc<BTreeMap<String, Arc<StoredToken>>>);
+pub struct Tokens(Arc<BTreeMap<String, TokenEntry>>);
 
 /// A node's latest copy of the tokens.
 #[derive(Default)]
@@ -75,42 +93,85 @@ impl Tokens {
 
     /// Returns false if the change has been made before.
     pub(super) fn check(&self, change: &TokenChange) -> Result<bool, TokenRefusal> {
-        let named = |name: &str| self.0.values().find(|token| token.name == name);
-        let (hash, new) = match change {
-            TokenChange::Create(hash, new) => (hash, new),
-            TokenChange::Revoke(name) if named(name).is_some() => return Ok(true),
-            TokenChange::Revoke(name) => return Err(TokenRefusal::NotFound(name.clone())),
-        };
-        let same_text = self.0.get(hash);
-        if same_text.is_some_and(|old| old.name == new.name && old.role == new.role && old.scopes == new.scopes) {
-            return Ok(false);
+        match change {
+            TokenChange::Create(hash, new) => match self.working_rival(hash, new) {
+                Some((old_hash, old)) if old_hash == hash && old.has_name_and_rights_of(new) => return Ok(false),
+                Some((_, old)) => return Err(TokenRefusal::Exists(old.name.clone())),
+                None => {}
+            },
+            TokenChange::Revoke(name) | TokenChange::Resume(name) => {
+                if self.0.values().all(|entry| entry.token.name != *name) {
+                    return Err(TokenRefusal::NotFound(name.clone()));
+                }
+            }
+            TokenChange::Restore(_) => {}
         }
-        if let Some(old) = same_text.or_else(|| named(&new.name)) {
-            return Err(TokenRefusal::Exists(old.name.clone()));
-        }
-        let scopes: usize = self.0.values().map(|token| token.scopes.len()).sum();
-        if self.0.len() >= TOKENS_MAX || scopes + new.scopes.len() > SCOPES_MAX {
+        let mut after = self.clone();
+        after.apply(change);
+        let scopes: usize = after.0.values().map(|entry| entry.token.scopes.len()).sum();
+        if after.0.len() > TOKENS_MAX || scopes > SCOPES_MAX {
             return Err(TokenRefusal::TooMany);
         }
-        Ok(true)
+        Ok(after != *self)
     }
 
     pub(super) fn apply(&mut self, change: &TokenChange) {
-        let tokens = Arc::make_mut(&mut self.0);
         match change {
-            TokenChange::Create(hash, token) => drop(tokens.insert(hash.clone(), Arc::new(token.clone()))),
-            TokenChange::Revoke(name) => tokens.retain(|_, token| token.name != *name),
+            TokenChange::Create(hash, token) => {
+                self.remove(|entry| entry.token.name == token.name);
+                self.insert(hash, token, false);
+            }
+            TokenChange::Revoke(name) => self.remove(|entry| entry.token.name == *name),
+            TokenChange::Restore(tokens) => {
+                self.remove(|entry| entry.is_suspended);
+                for (hash, token) in tokens {
+                    if self.working_rival(hash, token).is_none() {
+                        self.insert(hash, token, true);
+                    }
+                }
+            }
+            TokenChange::Resume(name) => {
+                for entry in Arc::make_mut(&mut self.0).values_mut().filter(|entry| entry.token.name == *name) {
+                    entry.is_suspended = false;
+                }
+            }
         }
     }
 
-    pub fn all(&self) -> Vec<Arc<StoredToken>> {
+    pub fn all(&self) -> Vec<TokenEntry> {
         self.0.values().cloned().collect()
+    }
+
+    /// All tokens, as a backup has them.
+    pub fn by_hash(&self) -> BTreeMap<String, StoredToken> {
+        self.0.iter().map(|(hash, entry)| (hash.clone(), StoredToken::clone(&entry.token))).collect()
+    }
+
+    /// A token that is not suspended and has the same text or name, with its hash.
+    fn working_rival(&self, hash: &str, token: &StoredToken) -> Option<(&String, &StoredToken)> {
+        let mut working = self.0.iter().filter(|(_, entry)| !entry.is_suspended);
+        let (hash, entry) = working.find(|(other, entry)| *other == hash || entry.token.name == token.name)?;
+        Some((hash, &entry.token))
+    }
+
+    fn insert(&mut self, hash: &str, token: &StoredToken, is_suspended: bool) {
+        Arc::make_mut(&mut self.0).insert(hash.to_owned(), TokenEntry { token: Arc::new(token.clone()), is_suspended });
+    }
+
+    fn remove(&mut self, is_removed: impl Fn(&TokenEntry) -> bool) {
+        Arc::make_mut(&mut self.0).retain(|_, entry| !is_removed(entry));
+    }
+}
+
+impl StoredToken {
+    fn has_name_and_rights_of(&self, other: &Self) -> bool {
+        self.name == other.name && self.role == other.role && self.scopes == other.scopes
     }
 }
 
 impl KnownTokens {
-    /// The token with this hash.
-    pub fn find(&self, hash: &str) -> Option<Arc<StoredToken>> {
+    /// The token with this hash, also if it is suspended.
+    pub fn find(&self, hash: &str) -> Option<TokenEntry> {
         self.latest.read().1.0.get(hash).cloned()
     }
 
@@ -151,7 +212,7 @@ impl View {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_entity::wire;
+    use quorate_entity::{codec::Tail, wire};
 
     fn create(hash: usize, name: usize, scopes: usize) -> TokenChange {
         let scopes = vec!["s".repeat(75); scopes];
@@ -168,6 +229,58 @@ mod tests {
             assert_eq!(tokens.check(&other), Err(TokenRefusal::Exists("t1".into())));
         }
         assert_eq!(tokens.check(&create(2, 2, SCOPES_MAX)), Err(TokenRefusal::TooMany));
+    }
+
+    /// The change that restores a backup of these tokens.
+    fn restore(changes: &[TokenChange]) -> TokenChange {
+        let mut tokens = Tokens::default();
+        changes.iter().for_each(|change| tokens.apply(change));
+        TokenChange::Restore(tokens.by_hash())
+    }
+
+    /// Makes a change, and returns the names of all tokens, each with `true` if it is suspended.
+    fn after(tokens: &mut Tokens, change: &TokenChange) -> Vec<(String, bool)> {
+        assert_eq!(tokens.check(change), Ok(true));
+        tokens.apply(change);
+        tokens.all().iter().map(|entry| (entry.token.name.clone(), entry.is_suspended)).collect()
+    }
+
+    #[test]
+    fn restore_replaces_suspended_tokens_and_leaves_working_ones() {
+        let mut tokens = Tokens::default();
+        tokens.apply(&create(1, 1, 0));
+        tokens.apply(&create(2, 2, 0));
+        tokens.apply(&restore(&[create(9, 9, 0)]));
+        let backup = restore(&[create(1, 3, 0), create(3, 2, 0), create(4, 4, 0)]);
+        assert_eq!(after(&mut tokens, &backup), [("t1".into(), false), ("t2".into(), false), ("t4".into(), true)]);
+        assert_eq!(tokens.check(&backup), Ok(false));
+        assert_eq!(tokens.check(&restore(&[create(5, 5, SCOPES_MAX + 1)])), Err(TokenRefusal::TooMany));
+    }
+
+    #[test]
+    fn suspended_token_can_be_resumed_revoked_or_created_again() {
+        let mut tokens = Tokens::default();
+        tokens.apply(&restore(&[create(1, 1, 0), create(2, 2, 0), create(3, 3, 0), create(4, 4, 0)]));
+        for change in [TokenChange::Resume("t1".into()), TokenChange::Revoke("t2".into()), create(3, 3, 0)] {
+            after(&mut tokens, &change);
+        }
+        let working = ["t1", "t3", "t4"].map(|name| (name.to_owned(), false));
+        assert_eq!(after(&mut tokens, &create(5, 4, 0)), working);
+        assert_eq!(tokens.check(&TokenChange::Resume("t1".into())), Ok(false));
+        assert_eq!(tokens.check(&TokenChange::Resume("t2".into())), Err(TokenRefusal::NotFound("t2".into())));
+    }
+
+    #[test]
+    fn working_tokens_keep_the_bytes_of_format_5() {
+        let mut tokens = Tail(Tokens::default());
+        tokens.apply(&create(1, 1, 2));
+        let released = wire::encode("tokens", &Tail(tokens.by_hash())).expect("it fits");
+        assert_eq!(wire::encode("tokens", &tokens).expect("it fits"), released);
+        assert_eq!(wire::decode::<Tail<Tokens>>("tokens", &released).expect("it is read"), tokens);
+
+        tokens.apply(&restore(&[create(2, 2, 1)]));
+        let stored = wire::encode("tokens", &tokens).expect("it fits");
+        assert_eq!(wire::decode::<Tail<Tokens>>("tokens", &stored).expect("it is read"), tokens);
     }
 
     #[test]

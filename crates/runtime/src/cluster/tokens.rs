@@ -2,7 +2,7 @@
 
 use super::{AskError, AskOptions, Cluster};
 use crate::{
-    catalog::{CATALOG_ID, Catalog, Command, KnownTokens, Rejection, StoredToken, TokenChange, TokenRefusal},
+    catalog::{CATALOG_ID, Catalog, Command, KnownTokens, Rejection, TokenChange, TokenEntry, TokenRefusal},
     request::Unavailable,
 };
 use std::sync::Arc;
@@ -17,13 +17,13 @@ impl Cluster {
 
     /// Reads the tokens from the catalog's owner.
     #[doc(hidden)]
-    pub async fn stored_tokens(&self) -> Result<Vec<Arc<StoredToken>>, Unavailable> {
+    pub async fn stored_tokens(&self) -> Result<Vec<TokenEntry>, Unavailable> {
         let view = self.founded().await?;
         self.node().tokens.update(&view);
         Ok(view.later.tokens.all())
     }
 
-    /// Creates or revokes a token. All members must have the feature `StoredTokens`.
+    /// Changes the tokens. To restore or resume one, all members must have the feature `SuspendedTokens`.
     #[doc(hidden)]
     pub async fn change_tokens(&self, change: TokenChange, options: AskOptions) -> Result<(), AskError<TokenRefusal>> {
         self.founded().await.map_err(AskError::Unavailable)?;

@@ -5,7 +5,7 @@
 //! ╰── writes wait ─────────────────╯   ╰── writes continue ─────────────────────────╯
 //! ```
 
-use super::{BackupHeader, BackupId, ShardHead, file::BackupWriter};
+use super::{BackupHeader, BackupId, ShardHead, annex::Annex, file::BackupWriter};
 use crate::{
     catalog::Layout,
     clock::now_ms,
@@ -50,6 +50,7 @@ const ASKED: usize = 256;
 /// The state of all shards at one moment, ready to be read.
 pub struct Backup {
     header: BackupHeader,
+    annex: Annex,
     pins: Pins,
 }
 
@@ -103,7 +104,7 @@ impl Cluster {
         {
             header.record_hold(id);
         }
-        Ok(Backup { header, pins })
+        Ok(Backup { header, annex: self.read_annex(state_format).await, pins })
     }
 }
 
@@ -115,7 +116,8 @@ impl Backup {
 
     /// The file, in parts of any size. It is complete only if the stream ends without an error.
     pub fn into_stream(self) -> BoxStream<'static, Result<Bytes, BrokenOff>> {
-        let begun = BackupWriter::begin(&self.header).map_err(|error| BrokenOff { detail: error.to_string() });
+        let begun = BackupWriter::begin_with(&self.header, &self.annex)
+            .map_err(|error| BrokenOff { detail: error.to_string() });
         let first = begun.map(|(writer, first)| {
             let (pins, taken_at_ms) = (self.pins, self.header.taken_at_ms);
             let reading =

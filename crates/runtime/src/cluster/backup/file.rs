@@ -20,7 +20,10 @@
 //! The contents decide where a block ends. So two backups have the same blocks where their data is the same, and a store
 //! keeps these once.
 
-use super::format::{self, Refusal};
+use super::{
+    annex::Annex,
+    format::{self, Refusal},
+};
 use crate::replica::transfer::backup::{BackupId, Pairs, Part, ShardHead, Sum, TypeVersions, decode_chunk};
 use bytes::{Buf as _, Bytes, BytesMut};
 use quorate_entity::{ClusterId, ShardId};
@@ -91,7 +94,11 @@ pub struct BackupWriter {
 impl BackupWriter {
     /// Creates a writer. Also returns the first bytes of the file.
     pub fn begin(header: &BackupHeader) -> Result<(Self, Bytes), serde_json::Error> {
-        let json = format::encode_header(header)?;
+        Self::begin_with(header, &Annex::default())
+    }
+
+    pub(super) fn begin_with(header: &BackupHeader, annex: &Annex) -> Result<(Self, Bytes), serde_json::Error> {
+        let json = format::encode_header(header, annex)?;
         let mut all = blake3::Hasher::new();
         all.update(&json);
         let bytes = [MAGIC, &section(HEADER, &json)].concat();
@@ -180,7 +187,7 @@ impl RawSection {
 
     /// The header, if this section is one that this build can read. Its `state_format` may be 1 for a backup of format 2.
     pub fn header(&self) -> Option<BackupHeader> {
-        (self.kind == HEADER).then(|| format::decode_header(&self.body).ok()).flatten()
+        (self.kind == HEADER).then(|| format::decode_header(&self.body).ok()).flatten().map(|(header, _)| header)
     }
 
     /// The section with its head.
@@ -312,6 +319,7 @@ pub struct BackupReader {
     /// `None` until the header or the first chunk has shown it.
     format: Option<u16>,
     header: Option<BackupHeader>,
+    annex: Annex,
     /// The index of the current shard in the header.
     shard: usize,
     sum: Sum,
@@ -336,6 +344,7 @@ impl Default for BackupReader {
             expects: Expects::Header,
             format: None,
             header: None,
+            annex: Annex::default(),
             shard: 0,
             sum: Sum::default(),
             chunks: VecDeque::new(),
@@ -393,6 +402,11 @@ impl BackupReader {
         self.sections.at
     }
 
+    /// It is empty until the header has been read.
+    pub(super) fn annex(&self) -> &Annex {
+        &self.annex
+    }
+
     fn read(&mut self, kind: u8, body: &Bytes) -> Result<Vec<Section>, DamagedBackup> {
         let in_shard = self.shard_at_hand().is_some();
         match (self.expects, kind) {
@@ -408,7 +422,7 @@ impl BackupReader {
     }
 
     fn read_header(&mut self, body: &[u8]) -> Result<Section, DamagedBackup> {
-        let header = format::decode_header(body).map_err(|refusal| match refusal {
+        let (header, annex) = format::decode_header(body).map_err(|refusal| match refusal {
             Refusal::Newer(why) => self.sections.refuse_newer(why),
             Refusal::Unreadable(error) => self.damaged(&format!("its header cannot be read: {error}")),
         })?;
@@ -420,6 +434,7 @@ impl BackupReader {
         self.expects = Expects::Shards;
         self.format = Some(header.state_format).filter(|format| *format > 1);
         self.header = Some(header.clone());
+        self.annex = annex;
         Ok(Section::Header(header))
     }
 
@@ -626,7 +641,7 @@ mod tests {
     fn builds_of_format_2_accept_only_a_header_of_format_2() {
         for (format, state_format) in [(2, 1), (3, 3)] {
             let written = BackupHeader { state_format: format, ..header(1) };
-            let json = format::encode_header(&written).expect("encodes");
+            let json = format::encode_header(&written, &Annex::default()).expect("encodes");
             let as_they_read_it: BackupHeader = serde_json::from_slice(&json).expect("a header");
             assert_eq!(as_they_read_it.state_format, state_format);
             assert!(format::decode_header(&json).is_ok_and(|read| read == written));

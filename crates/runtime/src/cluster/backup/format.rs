@@ -8,7 +8,7 @@
 //!
 //! Builds of format 2 ignore `format`, and refuse a `state_format` above 1 as newer.
 
-use super::BackupHeader;
+use super::{BackupHeader, annex::Annex};
 use serde_json::Value;
 
 /// The newest format of a backup that this build reads and writes. It is also that of data directories.
@@ -21,8 +21,11 @@ pub(super) enum Refusal {
     Unreadable(serde_json::Error),
 }
 
-pub(super) fn encode_header(header: &BackupHeader) -> serde_json::Result<Vec<u8>> {
+pub(super) fn encode_header(header: &BackupHeader, annex: &Annex) -> serde_json::Result<Vec<u8>> {
     let mut json = serde_json::to_value(header)?;
+    if !annex.is_empty() {
+        json["annex"] = serde_json::to_value(annex)?;
+    }
     let format = header.state_format.max(2);
     json["format"] = format.into();
     json["state_format"] = if format == 2 { 1 } else { format }.into();
@@ -30,7 +33,7 @@ pub(super) fn encode_header(header: &BackupHeader) -> serde_json::Result<Vec<u8>
 }
 
 /// Reads a header. Its `state_format` is the format, or 1 if only the chunks can tell format 1 from format 2.
-pub(super) fn decode_header(body: &[u8]) -> Result<BackupHeader, Refusal> {
+pub(super) fn decode_header(body: &[u8]) -> Result<(BackupHeader, Annex), Refusal> {
     let mut json: Value = serde_json::from_slice(body).map_err(Refusal::Unreadable)?;
     // The format comes first: a newer header may have other fields.
     if let Some(format) = json["format"].as_u64().max(json["state_format"].as_u64()) {
@@ -48,7 +51,9 @@ pub(super) fn decode_header(body: &[u8]) -> Result<BackupHeader, Refusal> {
             origin.entry("offset").or_insert_with(|| 0.into());
         }
     }
-    serde_json::from_value(json).map_err(Refusal::Unreadable)
+    let annex = json.get_mut("annex").map(|annex| serde_json::from_value(annex.take()));
+    let annex = annex.transpose().map_err(Refusal::Unreadable)?.unwrap_or_default();
+    Ok((serde_json::from_value(json).map_err(Refusal::Unreadable)?, annex))
 }
 
 /// The format of a backup with neither a stated format nor chunks. Only format 1 wrote stock events in version 2. An

@@ -1,6 +1,7 @@
 //! Backups: the state of all shards at one moment, in one file, and its restoration. See
 //! docs/internals/design.md#backups.
 
+mod annex;
 mod cut;
 mod file;
 mod format;

@@ -132,6 +132,9 @@ impl Cluster {
         while let Some(part) = restore.next_part(&mut file).await? {
             reader.feed(&part.map_err(|error| RestoreError::Unreadable(error.to_string()))?);
             while let Some(section) = reader.next_section().map_err(|error| refused(&reader, error))? {
+                if section == Section::Trailer && !restore.was_before {
+                    self.restore_annex(reader.annex().clone()).await?;
+                }
                 restore.take(section).await?;
             }
         }

@@ -11,7 +11,7 @@
 //! - A shard has noted a tell as delivered that its receiver's replica does not have. A rejected tell leaves no trace
 //!   either, so the tell is not sent again: it becomes a dead letter.
 
-use super::{BackupHeader, BackupId, BackupWriter, STATE_FORMAT};
+use super::{BackupHeader, BackupId, BackupWriter, STATE_FORMAT, annex::Annex};
 use crate::{
     catalog::{Identity, Layout, View},
     cluster::Builder,
@@ -42,6 +42,7 @@ const UNCONFIRMED: &str = "salvaged: the receiver has no record of this tell; it
 /// The data of one node, ready to be written as a backup.
 pub struct Salvage {
     header: BackupHeader,
+    annex: Annex,
     node: String,
     shards: Vec<SalvagedShard>,
     pinned: Vec<Pinned>,
@@ -154,7 +155,8 @@ impl Salvage {
             entity_types,
             shards: pinned.iter().map(|pinned| pinned.head().clone()).collect(),
         };
-        Ok(Self { header, node: identity.name, shards, pinned, _copy: None })
+        let annex = Annex::of(&identity.view, STATE_FORMAT);
+        Ok(Self { header, annex, node: identity.name, shards, pinned, _copy: None })
     }
 
     /// Its time is that of the node's latest event.
@@ -177,7 +179,7 @@ impl Salvage {
     /// # Errors
     /// Those of `write`, or the data is damaged.
     pub fn write<E: From<SalvageError>>(&self, mut write: impl FnMut(Bytes) -> Result<(), E>) -> Result<(), E> {
-        let begun = BackupWriter::begin(&self.header).map_err(io::Error::other);
+        let begun = BackupWriter::begin_with(&self.header, &self.annex).map_err(io::Error::other);
         let (mut writer, first) = begun.map_err(SalvageError::Io)?;
         write(first)?;
         for pinned in &self.pinned {

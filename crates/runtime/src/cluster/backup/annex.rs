@@ -1,0 +1,65 @@
+//! The part of a backup that comes from the catalog, and from no shard.
+//!
+//! It is the member `annex` of the header's JSON, because the released [`BackupHeader`](super::BackupHeader) can get no
+//! new field.
+
+use super::RestoreError;
+use crate::{
+    catalog::{StoredToken, TokenChange, View},
+    cluster::{AskError, AskOptions, Cluster},
+    features::Feature,
+    request::Unavailable,
+};
+use futures::future::BoxFuture;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Annex {
+    /// The stored access tokens by their hashes, also the suspended ones.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    tokens: BTreeMap<String, StoredToken>,
+}
+
+impl Annex {
+    /// The annex of a backup with this format.
+    pub fn of(view: &View, format: u16) -> Self {
+        let has_tokens = format >= Feature::SuspendedTokens.since();
+        Self { tokens: if has_tokens { view.later.tokens.by_hash() } else { BTreeMap::new() } }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl Cluster {
+    /// A catalog without a quorum does not prevent a backup: this node's copy stands in for it.
+    pub(super) fn read_annex(&self, format: u16) -> BoxFuture<'_, Annex> {
+        Box::pin(async move {
+            let view = self.node().read_catalog().await;
+            Annex::of(&view.unwrap_or_else(|| self.node().view()), format)
+        })
+    }
+
+    /// Runs before the first shard opens, so a restore that fails here runs it again when it is repeated.
+    pub(super) fn restore_annex(&self, annex: Annex) -> BoxFuture<'_, Result<(), RestoreError>> {
+        Box::pin(async move {
+            if annex.tokens.is_empty() {
+                return Ok(());
+            }
+            self.require(Feature::SuspendedTokens).map_err(|refusal| unfinished(&refusal))?;
+            match self.change_tokens(TokenChange::Restore(annex.tokens), AskOptions::default()).await {
+                Ok(()) => Ok(()),
+                Err(AskError::Rejected(refusal)) => Err(unfinished(&refusal)),
+                Err(AskError::Unavailable(why)) => Err(why.into()),
+                Err(_) => Err(Unavailable::unexpected_reply().into()),
+            }
+        })
+    }
+}
+
+fn unfinished(why: &dyn std::fmt::Display) -> RestoreError {
+    RestoreError::Incompatible(format!("the backup's tokens cannot be stored: {why}; then restore the backup again"))
+}
