@@ -101,4 +101,6 @@ fn refused(invalid: Invalid) -> StartError {
 pub(crate) const SCOPED_ROUTES: &[quorate_http::__private::ScopedRoute] = &[
     ("POST /v1/orders", |rights, _| rights.require_checkout()),
     ("GET /v1/orders/{id}", |rights, _| rights.require_checkout()),
+    // It has the `next_action` for 3-D Secure.
+    ("GET /v1/payments/{id}", |rights, _| rights.require_checkout()),
 ];

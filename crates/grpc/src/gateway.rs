@@ -37,9 +37,9 @@ impl Gateway {
         path: &str,
         request: Request<Q>,
     ) -> Result<Response<R>, Status> {
-        let (metadata, _, message) = request.into_parts();
+        let (metadata, mut extensions, message) = request.into_parts();
         let uri = format!("{path}?{}", query(&message)?);
-        parse(self.send(Method::GET, &uri, metadata, Vec::new()).await?)
+        parse(self.send_for(extensions.remove(), Method::GET, &uri, metadata, Vec::new()).await?)
     }
 
     /// Sends a POST request with the message as its body.
@@ -76,7 +76,7 @@ impl Gateway {
         self.send_for(None, method, uri, metadata, body).await
     }
 
-    /// The log names the address of the `client` for sensitive requests.
+    /// The audit log names the address of the `client`.
     async fn send_for(
         &self,
         client: Option<ConnectInfo<SocketAddr>>,

@@ -3,6 +3,7 @@
 use axum::{extract::FromRequestParts, http::request::Parts};
 use quorate_entity::{Context, Decision, Entity};
 use quorate_http::{
+    auth::audit::note_dry_run,
     extract::Params,
     problem::{Code, Problem},
 };
@@ -25,6 +26,9 @@ impl<S: Sync> FromRequestParts<S> for DryRun {
         let mut params = Params::of(&parts.uri)?;
         let dry_run = params.flag("dry_run")?;
         params.finish()?;
+        if dry_run {
+            note_dry_run();
+        }
         parts.uri = parts.uri.path().parse().map_err(|_| Problem::new(Code::Internal, "the path is not a URI"))?;
         Ok(Self { dry_run })
     }

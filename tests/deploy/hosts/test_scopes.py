@@ -34,7 +34,7 @@ def covering(name, *areas):
 
 def allowed_scopes(route, name):
     """The rules of the manual."""
-    if route in ("POST /v1/orders", "GET /v1/orders/{id}"):
+    if route in ("POST /v1/orders", "GET /v1/orders/{id}", "GET /v1/payments/{id}"):
         return {"checkout"}
     if route == "POST /v1/runs/lease":
         return covering(name, "workflows", "actors")

@@ -1,6 +1,7 @@
 //! Access tokens: each role on each kind of route, and rejected requests.
 
 mod restored;
+mod stored;
 
 use super::{Answer, Shop, order, routes_table::routes};
 use axum::{
@@ -10,7 +11,7 @@ use axum::{
     routing::get,
 };
 use quorate::{
-    Cluster, Config,
+    Builder, Cluster, Config,
     http::{
         Options, RouteGroup,
         auth::{Role, TokenOptions},
@@ -25,9 +26,20 @@ const METRICS: &str = "token-of-prometheus-itself";
 const READ: &str = "token-of-the-one-who-reads";
 const WRITE: &str = "token-of-the-one-who-writes";
 const WRITE_2: &str = "token-that-follows-the-other";
-const ADMIN: &str = "token-of-the-one-who-may-all";
-/// The probes, a page that holds no data and asks for the token, and a route that checks signatures.
-const OPEN: [&str; 7] = ["/livez", "/healthz", "/readyz", "/startupz", "/console", "/", "/v1/gateway/stripe"];
+pub(super) const ADMIN: &str = "token-of-the-one-who-may-all";
+/// The probes, the pages that hold no data and ask for the token, and a route that checks signatures.
+const OPEN: [&str; 10] = [
+    "/livez",
+    "/healthz",
+    "/readyz",
+    "/startupz",
+    "/console",
+    "/",
+    "/docs",
+    "/docs/",
+    "/docs/{file}",
+    "/v1/gateway/stripe",
+];
 
 fn tokens() -> Vec<TokenOptions> {
     vec![
@@ -49,7 +61,11 @@ async fn guarded() -> Shop {
 
 /// A cluster that has the tokens in its own configuration, and so accepts stored ones, too.
 pub(super) async fn with_stored_tokens(nodes: usize) -> Shop {
-    let builder = Cluster::in_memory(nodes).configure(|config| config.http.tokens = tokens());
+    with_stored_tokens_on(Cluster::in_memory(nodes), nodes).await
+}
+
+async fn with_stored_tokens_on(builder: Builder, nodes: usize) -> Shop {
+    let builder = builder.configure(|config| config.http.tokens = tokens());
     let mut shop = Shop::start_with_work(builder, nodes).await;
     let options = Options { tokens: tokens(), ..Options::default() };
     shop.routers = (0..nodes).map(|node| shop.cluster.on_node(node).node_router(&options)).collect();
@@ -65,8 +81,15 @@ pub(super) async fn create_token(shop: &Shop, name: &str, role: &str, scopes: &[
     token
 }
 
-async fn ask(shop: &Shop, method: &str, path: &str, token: &str) -> Answer {
+pub(super) async fn ask(shop: &Shop, method: &str, path: &str, token: &str) -> Answer {
     shop.send(method, path).header("authorization", &format!("Bearer {token}")).await_answer().await
+}
+
+/// Sends a change with a new idempotency key, and waits for its result.
+pub(super) async fn change(shop: &Shop, route: &str, token: &str, body: &Value) -> Answer {
+    let (method, path) = route.split_once(' ').expect("a method and a path");
+    let send = shop.send(method, path).json(body).key(&rand::random::<u64>().to_string()).header("prefer", "wait=20");
+    send.header("authorization", &format!("Bearer {token}")).await_answer().await
 }
 
 /// True if a request passes authorization. Accepted responses are not read to the end, because streams are endless.
@@ -143,8 +166,15 @@ async fn who_is_not_known_is_told_so_as_rfc_6750_has_it_and_nothing_else() {
     let shop = guarded().await;
     let basic = ("authorization", "Basic dXNlcjpwYXNz");
     let wrong = ("authorization", "Bearer token-of-nobody-at-all");
-    for path in ["/v1/orders/ord_1", "/nowhere", "/admin/v1/status", "/metrics", "/docs/", "/openapi.json", "/livez/x"]
-    {
+    for path in [
+        "/v1/orders/ord_1",
+        "/nowhere",
+        "/admin/v1/status",
+        "/metrics",
+        "/problems/conflict",
+        "/openapi.json",
+        "/livez/x",
+    ] {
         let problem = shop.get(path).problem().await;
         assert_eq!((problem.0, problem.1.as_str()), (401, "unauthorized"), "{path}");
         let answer = shop.get(path).await_answer().await;

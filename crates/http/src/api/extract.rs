@@ -5,6 +5,7 @@
 
 use super::{
     body::Limits,
+    notes::note_body,
     problem::{Code, FieldError, Problem},
 };
 use axum::{
@@ -110,6 +111,7 @@ impl<T> Json<T> {
     ) -> Result<Self, Problem> {
         is_json(headers)?;
         let bytes = without_bom(limits.read_encoded(headers, body).await?)?;
+        note_body(&bytes);
         Ok(Self { value: parse(&bytes)?, bytes })
     }
 
@@ -123,6 +125,7 @@ impl<T> Json<T> {
             return Ok(Self { value: T::default(), bytes: Bytes::from_static(b"{}") });
         }
         is_json(headers)?;
+        note_body(&bytes);
         Ok(Self { value: parse_object(&bytes)?, bytes })
     }
 }

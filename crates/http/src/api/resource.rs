@@ -5,8 +5,10 @@ use super::{
     change::Change,
     extract::{Params, entity_id},
     headers::{PREFERENCE_APPLIED, formatted, prefer_wait},
+    notes::{Notes, json_of},
     problem::{Code, Problem},
     reply::{self, Read},
+    rights::Rights,
 };
 use axum::{
     extract::FromRequestParts,
@@ -43,6 +45,11 @@ pub trait Shown: Entity {
         true
     }
 
+    /// False if a token with scopes may not read this entity, although it may use the route.
+    fn is_within_scopes(_view: &Self::View) -> bool {
+        true
+    }
+
     /// Waits until other entities that a client may read next show the same result, but not beyond `deadline`.
     fn others_follow(_api: &Api, _id: &str, _view: &Self::View, _deadline: Instant) -> impl Future<Output = ()> + Send {
         async {}
@@ -56,6 +63,7 @@ pub struct Get {
     /// Linearizable, unless the client asks for `local`.
     pub consistency: Consistency,
     request: HeaderMap,
+    rights: Rights,
 }
 
 impl FromRequestParts<Api> for Get {
@@ -65,7 +73,7 @@ impl FromRequestParts<Api> for Get {
         let mut params = Params::of(&parts.uri)?;
         let consistency = reply::consistency(&mut params)?;
         params.finish()?;
-        Ok(Self { api: api.clone(), consistency, request: parts.headers.clone() })
+        Ok(Self { api: api.clone(), consistency, request: parts.headers.clone(), rights: Rights::of(parts) })
     }
 }
 
@@ -77,6 +85,9 @@ impl Get {
         let view = E::view(&id, &found.state, found.version);
         let view = view.filter(|_| E::exists(&found.state, self.api.cluster.now_ms()));
         let view = view.ok_or_else(|| Problem::not_found(E::NAMED, &id))?;
+        if self.rights.is_limited() && !E::is_within_scopes(&view) {
+            return Err(self.rights.refusal("a token without scopes"));
+        }
         Ok(self.respond(&view, found.version, found.applied_index))
     }
 
@@ -109,6 +120,9 @@ pub fn write<E: Shown>(
     async move {
         // The block ends before the wait, so that the future does not keep these variables meanwhile.
         let settling = {
+            if let Some(notes) = Notes::current().filter(|notes| notes.lock().wants_before) {
+                Box::pin(note_before::<E>(&api, id, notes)).await?;
+            }
             let asked = match E::FOLLOWERS.zip(wait).filter(|_| condition.if_version().is_none()) {
                 Some((followers, wait)) => {
                     let settling = entity.ask_and_settle_at_owner(command, options, followers, wait).await;
@@ -119,6 +133,9 @@ pub fn write<E: Shown>(
             let (answer, events, waited) =
                 asked.map_err(|error| Problem::of_ask(error, |reason| rejected(id, &reason)))?;
             let (status, mut state) = shown(answer.reply).ok_or_else(|| no_answer::<E>(id))?;
+            if let Some(notes) = Notes::current() {
+                notes.lock().after = json_of(E::view(id, &state, answer.version));
+            }
             let version = evolve_until_settled::<E>(&mut state, events.as_deref().unwrap_or_default());
             let mut written = Written::<E>::new(id, state, version.unwrap_or(answer.version))?;
             let (replayed, receipt) = (answer.replayed, answer.receipt);
@@ -138,6 +155,13 @@ pub fn write<E: Shown>(
         };
         Ok(settling.await)
     }
+}
+
+/// The audit log compares the entity before and after a change whose request names no amount.
+async fn note_before<E: Shown>(api: &Api, id: &str, notes: Notes) -> Result<(), Problem> {
+    let found = api.cluster.entity::<E>(id).state(Consistency::Linearizable).await?;
+    notes.lock().before = json_of(E::view(id, &found.state, found.version));
+    Ok(())
 }
 
 /// Applies events like [`Written::follow`]. Returns the new version; `None` if the state has settled without any.

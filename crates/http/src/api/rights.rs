@@ -51,6 +51,10 @@ impl Rights {
         self.0.is_some()
     }
 
+    pub(crate) fn scopes(&self) -> &[String] {
+        self.0.as_ref().map_or(&[], |token| &token.scopes)
+    }
+
     /// True if a scope covers the name. Only the scope with `*` alone covers the name `*`, which stands for all.
     pub fn allows(&self, area: Area, name: &str) -> bool {
         let covers = |pattern: &str| pattern.strip_suffix('*').map_or(pattern == name, |start| name.starts_with(start));

@@ -1,7 +1,10 @@
 //! The access that each route requires. This is the only place that decides it.
 
 use super::Role;
-use axum::http::Method;
+use axum::{
+    extract::Request,
+    http::{Method, header},
+};
 
 /// The access that a request requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,6 +37,9 @@ const TABLE: &[(Methods, &str, Access)] = &[
     (Reading, "/console", Open),
     // Leads to it.
     (Reading, "/", Open),
+    // A browser sends no token for a page or its scripts. This one asks for a token, and reads `/openapi.json` with it.
+    (Reading, "/docs", Open),
+    (Reading, "/docs/*", Open),
     // Stripe has no token. The route checks the signature of each event.
     (Any, "/v1/gateway/stripe", Open),
     // The shop.
@@ -42,11 +48,9 @@ const TABLE: &[(Methods, &str, Access)] = &[
     // Administration. A route with other requirements gets a line before these two.
     (Reading, "/admin/v1/*", Needs(Read)),
     (Any, "/admin/v1/*", Needs(Admin)),
-    // Metrics and documents need a token, too: only the probes are exempt.
+    // Metrics and the description of the API need a token, too.
     (Reading, "/metrics", Needs(Metrics)),
     (Reading, "/openapi.json", Needs(Read)),
-    (Reading, "/docs", Needs(Read)),
-    (Reading, "/docs/*", Needs(Read)),
     (Reading, "/problems/*", Needs(Read)),
 ];
 
@@ -56,6 +60,12 @@ pub fn of(method: &Method, path: &str) -> Access {
     // needs the highest role.
     let otherwise = if is_reading(method) { Needs(Read) } else { Needs(Admin) };
     line(method, path).map_or(otherwise, |at| TABLE[at].2)
+}
+
+/// True if the console's page asks for the role and the scopes of its token. Any valid token may do so.
+pub(crate) fn asks_for_rights(request: &Request) -> bool {
+    let is_console = request.uri().path() == "/console" && is_reading(request.method());
+    is_console && request.headers().get(header::ACCEPT).is_some_and(|accepted| accepted == "application/json")
 }
 
 /// Number of lines in the table.

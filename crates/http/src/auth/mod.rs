@@ -3,12 +3,14 @@
 //! ```text
 //! http.tokens ─▶ tokens ─┬─ the catalog's stored tokens
 //!                        ▼
-//! request ─▶ access (the role that the route needs) ─▶ scoped ─▶ audit ─▶ route, or 401, or 403
+//! request ─▶ access (the role that the route needs) ─▶ scoped ─▶ revocation ─▶ route ─▶ audit
+//!                        └──────────────────────────────┴─▶ refusal: 401, 403 or 503 ────┘
 //! ```
 //!
-//! - `access` is the table of the access that each route requires. The probes and the console's page require none.
+//! - `access` is the table of the access that each route requires. The probes and the pages without data require none.
 //! - The check runs inside the middleware for request ids, and before everything else. Nothing of a request is read before
 //!   the caller is known, and all paths get the same answer, except for axum's `allow` header.
+//! - A node calls a token unknown only after its cluster has confirmed that its copy of the stored tokens is current.
 //!
 //! Invariants: requests are compared only as digests; a token is never shown; tokens that
 //! cannot be used let nobody in, unless others were in use before. Without tokens there is no such check,
@@ -17,8 +19,11 @@
 #[doc(hidden)]
 pub mod access;
 pub(crate) mod agreement;
-pub(crate) mod audit;
+#[doc(hidden)]
+pub mod audit;
 pub(crate) mod local;
+mod refusal;
+mod revocation;
 pub(crate) mod scoped;
 mod tokens;
 
@@ -26,51 +31,76 @@ pub use crate::options::{
     Role,
     tokens::{TokenOptions, problems, read_list},
 };
+#[doc(hidden)]
+pub use revocation::Revocation;
 pub use tokens::Tokens;
 
 use crate::{
-    api::{
-        problem::{Code, Problem},
-        rights::Rights,
-    },
+    api::rights::Rights,
     options::tokens::{LEN_MAX, LEN_MIN, hash},
 };
 use access::Access;
+use audit::{Kind, Line, RefusalLimit};
 use axum::{
     extract::{Request, State},
-    http::{HeaderMap, HeaderValue, header},
+    http::{HeaderMap, header},
     middleware::Next,
-    response::{IntoResponse, Response},
+    response::Response,
 };
+use futures::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
 use quorate_net::{__private::supervision::spawn_restarting, files::Reloaded};
-use quorate_runtime::__private::{KnownTokens, TokenEntry};
-use quorate_telemetry::{__private::program, names};
+use quorate_runtime::{
+    __private::{KnownTokens, TokenEntry},
+    cluster::Unavailable,
+};
+use refusal::Refusal;
+use revocation::Watch;
 use scoped::ScopedRoute;
-use serde_json::json;
 use std::{path::PathBuf, sync::Arc};
-use tokio::runtime::Handle;
+use tokio::{
+    runtime::Handle,
+    sync::{Notify, futures::Notified},
+};
 use tokio_util::task::AbortOnDropHandle;
 
 /// Decides which requests are accepted. Cheap to clone.
 #[derive(Clone)]
 pub struct Guard {
     tokens: Arc<Mutex<Arc<Tokens>>>,
+    /// Notified after the files of `tokens` were read again.
+    reread: Arc<Notify>,
     /// `None` if only the tokens of the configuration count.
     stored: Option<Arc<KnownTokens>>,
     scoped_routes: Arc<[ScopedRoute]>,
+    refusal_limit: RefusalLimit,
     /// Checks the files as long as there is a guard.
     _watch: Option<Arc<AbortOnDropHandle<()>>>,
 }
 
 /// The token of a request.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Caller {
     pub name: Arc<str>,
-    role: Role,
+    pub role: Role,
+    pub rights: Rights,
+    source: Source,
+}
+
+#[derive(Debug, Clone)]
+enum Source {
+    Configured { fingerprint: u64 },
+    Stored { hash: String },
+}
+
+impl Caller {
     /// `None` for a token that the cluster stores.
-    pub fingerprint: Option<u64>,
-    rights: Rights,
+    pub fn fingerprint(&self) -> Option<u64> {
+        match self.source {
+            Source::Configured { fingerprint } => Some(fingerprint),
+            Source::Stored { .. } => None,
+        }
+    }
 }
 
 impl Guard {
@@ -84,10 +114,13 @@ impl Guard {
         // Tokens that cannot be used let nobody in.
         let tokens = Arc::new(Mutex::new(Arc::new(Tokens::none())));
         let shared = tokens.clone();
+        let reread = Arc::new(Notify::new());
+        let notified = reread.clone();
         let watched = Reloaded::open_or((), "access tokens", files, move || {
             let before = shared.lock().clone();
             let (now, problems) = before.reread(&entries);
             *shared.lock() = Arc::new(now);
+            notified.notify_waiters();
             let mut problems: Vec<String> = problems.iter().map(ToString::to_string).collect();
             problems.dedup();
             if problems.is_empty() { Ok(()) } else { Err(problems.join("; ")) }
@@ -97,8 +130,10 @@ impl Guard {
         let watch = runtime.map(|runtime| spawn_restarting(&runtime, move || watched.clone().watch(|_| {})));
         Some(Self {
             tokens,
+            reread,
             stored: None,
             scoped_routes: Arc::default(),
+            refusal_limit: RefusalLimit::default(),
             _watch: watch.map(|task| Arc::new(AbortOnDropHandle::new(task))),
         })
     }
@@ -108,21 +143,24 @@ impl Guard {
         Self { stored: Some(stored), scoped_routes: scoped_routes.into(), ..self }
     }
 
-    /// Replaces the token of a request that may pass by its [`Rights`]. The error is the refusal.
-    pub(crate) fn pass(&self, request: &mut Request) -> Result<Option<Caller>, Box<Response>> {
-        let Access::Needs(needs) = access::of(request.method(), request.uri().path()) else { return Ok(None) };
-        let knows_all = self.stored.as_ref().is_none_or(|stored| stored.is_complete());
-        let caller = self.admit(request.headers(), needs).map_err(|refusal| match refusal {
-            // After a 401, a client would not try another node.
-            Refusal::UnknownToken if !knows_all => {
-                Problem::new(Code::NotReady, "this new node does not know all tokens yet")
-                    .retry_after(1)
-                    .into_response()
-            }
-            refusal => refusal.answer(request),
-        })?;
-        if caller.rights.is_limited() {
-            scoped::check(&self.scoped_routes, &caller.rights, request).map_err(IntoResponse::into_response)?;
+    /// Replaces the token of a request that may pass by its [`Rights`].
+    async fn pass(&self, request: &mut Request) -> Result<Option<Caller>, Refusal> {
+        let asks_for_rights = access::asks_for_rights(request);
+        let needs = match access::of(request.method(), request.uri().path()) {
+            Access::Needs(role) => role,
+            Access::Open if asks_for_rights => Role::Metrics,
+            Access::Open => return Ok(None),
+        };
+        let headers = request.headers();
+        let caller = match self.admit(headers, needs) {
+            Err(Refusal::UnknownToken | Refusal::Suspended { .. }) => self.admit_when_current(headers, needs).await?,
+            admitted => admitted?,
+        };
+        if asks_for_rights {
+            request.extensions_mut().insert(caller.clone());
+        } else if caller.rights.is_limited() {
+            scoped::check(&self.scoped_routes, &caller.rights, request)
+                .map_err(|problem| Refusal::Scope { name: caller.name.clone(), problem: Box::new(problem) })?;
             request.extensions_mut().insert(caller.rights.clone());
         }
         // Nothing after this needs the token, so nothing can show it.
@@ -135,39 +173,99 @@ impl Guard {
         let token = presented(headers)?;
         let caller = self.find_configured(token).map_or_else(|| self.find_stored(token), Ok)?;
         if caller.role < needs {
-            return Err(Refusal::Role { name: caller.name.to_string(), has: caller.role, needs });
+            return Err(Refusal::Role { name: caller.name, has: caller.role, needs });
         }
         Ok(caller)
+    }
+
+    /// Like [`Guard::admit`], for a token that another node may have created or resumed a moment ago.
+    async fn admit_when_current(&self, headers: &HeaderMap, needs: Role) -> Result<Caller, Refusal> {
+        let Some(stored) = self.stored_for(presented(headers)?) else { return Err(Refusal::UnknownToken) };
+        let confirmed = stored.confirm().await;
+        match (self.admit(headers, needs), confirmed) {
+            (Err(Refusal::UnknownToken), Err(Unavailable::Restoring { .. })) => Err(Refusal::Restoring),
+            (admitted, Ok(()) | Err(Unavailable::Restoring { .. })) => admitted,
+            (Err(Refusal::UnknownToken | Refusal::Suspended { .. }), Err(_)) => Err(Refusal::Unconfirmed),
+            (admitted, Err(_)) => admitted,
+        }
     }
 
     fn find_configured(&self, token: &[u8]) -> Option<Caller> {
         let tokens = self.tokens.lock().clone();
         let known = tokens.find(token)?;
-        let fingerprint = Some(known.fingerprint);
-        Some(Caller { name: known.name.clone(), role: known.role, fingerprint, rights: Rights::default() })
+        let source = Source::Configured { fingerprint: known.fingerprint };
+        Some(Caller { name: known.name.clone(), role: known.role, rights: Rights::default(), source })
     }
 
     fn find_stored(&self, token: &[u8]) -> Result<Caller, Refusal> {
-        let stored = self.stored.as_ref().filter(|_| (LEN_MIN..=LEN_MAX).contains(&token.len()));
-        let TokenEntry { token, is_suspended } =
-            stored.and_then(|all| all.find(&hash(token))).ok_or(Refusal::UnknownToken)?;
+        let stored = self.stored_for(token).ok_or(Refusal::UnknownToken)?;
+        let hash = hash(token);
+        let TokenEntry { token, is_suspended } = stored.find(&hash).ok_or(Refusal::UnknownToken)?;
+        let name = token.name.as_str().into();
         if is_suspended {
-            return Err(Refusal::Suspended { name: token.name.clone() });
+            return Err(Refusal::Suspended { name });
         }
         let role = Role::parse(&token.role).ok_or(Refusal::UnknownToken)?;
-        Ok(Caller { name: token.name.as_str().into(), role, fingerprint: None, rights: Rights::of_token(token) })
+        Ok(Caller { name, role, rights: Rights::of_token(token), source: Source::Stored { hash } })
+    }
+
+    /// The stored tokens, if this text can be one of them.
+    fn stored_for(&self, token: &[u8]) -> Option<&KnownTokens> {
+        self.stored.as_deref().filter(|_| (LEN_MIN..=LEN_MAX).contains(&token.len()))
+    }
+
+    fn still_knows(&self, caller: &Caller) -> bool {
+        match &caller.source {
+            Source::Configured { fingerprint } => self.tokens.lock().has(*fingerprint),
+            Source::Stored { hash } => {
+                self.stored.as_ref().and_then(|stored| stored.find(hash)).is_some_and(|entry| !entry.is_suspended)
+            }
+        }
+    }
+
+    /// Completes at the next change of the tokens among which the caller's is.
+    fn next_change(&self, caller: &Caller) -> Notified<'_> {
+        match (&caller.source, &self.stored) {
+            (Source::Stored { .. }, Some(stored)) => stored.next_change(),
+            _ => self.reread.notified(),
+        }
     }
 }
 
 /// The access check as a layer, for routes outside of an [`Interface`](crate::Interface).
-pub async fn check(State(guard): State<Guard>, mut request: Request, next: Next) -> Response {
-    match guard.pass(&mut request) {
-        Err(refusal) => *refusal,
-        Ok(caller) => {
-            audit::log(caller.as_ref().map(|caller| &*caller.name), &request);
-            next.run(request).await
+pub async fn check(State(guard): State<Guard>, request: Request, next: Next) -> Response {
+    guarded(Some(&guard), &guard.refusal_limit, request, |request, _| next.run(request).boxed()).await
+}
+
+/// Runs a route if the request may pass, and for as long as its token is valid. Writes the request's line of the audit log.
+pub(crate) async fn guarded(
+    guard: Option<&Guard>,
+    limit: &RefusalLimit,
+    mut request: Request,
+    route: impl FnOnce(Request, Option<&Caller>) -> BoxFuture<'static, Response>,
+) -> Response {
+    let passed = match guard {
+        Some(guard) => guard.pass(&mut request).await,
+        None => Ok(None),
+    };
+    let caller = match passed {
+        Ok(caller) => caller,
+        Err(refusal) => {
+            let line = Line::new(&request, Kind::of(&request, false), refusal.token(), limit);
+            return line.end(refusal.answer(&described(&request)));
         }
-    }
+    };
+    let kind = Kind::of(&request, caller.as_ref().is_some_and(|caller| !caller.rights.is_limited()));
+    let line = Line::new(&request, kind, caller.as_ref().map(|caller| caller.name.clone()), limit);
+    let Some((guard, caller)) = guard.zip(caller) else { return line.around(route(request, None)).await };
+    let is_interruptible = revocation::is_interruptible(&request);
+    let answer = route(request, Some(&caller));
+    line.around(Watch::new(guard.clone(), caller).around(answer, is_interruptible).boxed()).await
+}
+
+/// The method and the path, without the query, which may contain a token by mistake.
+fn described(request: &Request) -> String {
+    format!("{} {}", request.method(), request.uri().path())
 }
 
 /// The token of a request. Any scheme other than `Bearer` counts as no token.
@@ -183,77 +281,6 @@ fn presented(headers: &HeaderMap) -> Result<&[u8], Refusal> {
         None => Ok(token.trim_ascii_start()),
         // It is not clear which one is meant.
         Some(_) => Err(Refusal::UnknownToken),
-    }
-}
-
-/// The reason why a request is refused.
-#[derive(Debug, PartialEq, Eq)]
-enum Refusal {
-    NoToken,
-    /// An unknown token, or a value that cannot be a token.
-    UnknownToken,
-    /// The token comes from a restored backup.
-    Suspended {
-        name: String,
-    },
-    Role {
-        name: String,
-        has: Role,
-        needs: Role,
-    },
-}
-
-impl Refusal {
-    /// The reason as the metric counts it.
-    fn reason(&self) -> &'static str {
-        match self {
-            Self::NoToken => "no_token",
-            Self::UnknownToken => "unknown_token",
-            Self::Suspended { .. } => "suspended",
-            Self::Role { .. } => "role",
-        }
-    }
-
-    fn answer(&self, request: &Request) -> Response {
-        metrics::counter!(names::HTTP_REFUSED, "reason" => self.reason()).increment(1);
-        let mut response = self.problem(request).into_response();
-        if let Ok(challenge) = HeaderValue::from_str(&self.challenge()) {
-            response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
-        }
-        response
-    }
-
-    fn problem(&self, request: &Request) -> Problem {
-        // Without the query, which may contain a token by mistake.
-        let what = format!("{} {}", request.method(), request.uri().path());
-        match self {
-            Self::NoToken => {
-                Problem::new(Code::Unauthorized, format!("{what} needs a token: send `Authorization: Bearer …`"))
-            }
-            Self::UnknownToken => Problem::new(Code::Unauthorized, "this node does not know the token"),
-            Self::Suspended { name } => {
-                let detail = format!(
-                    "the token `{name}` is suspended, because it comes from a restored backup; an operator ends that with \
-                     `quorate tokens resume {name}`"
-                );
-                Problem::new(Code::Unauthorized, program::named(&detail)).with("reason", json!("suspended"))
-            }
-            Self::Role { name, has, needs } => {
-                let detail = format!("{what} needs a token with the role `{needs}`; `{name}` has `{has}`");
-                Problem::new(Code::Forbidden, detail).with("needs", json!(needs)).with("role", json!(has))
-            }
-        }
-    }
-
-    /// RFC 6750, section 3.
-    fn challenge(&self) -> String {
-        match self {
-            Self::NoToken => "Bearer realm=\"quorate\"".into(),
-            Self::UnknownToken | Self::Suspended { .. } => "Bearer realm=\"quorate\", error=\"invalid_token\"".into(),
-            Self::Role { needs, .. } => {
-                format!("Bearer realm=\"quorate\", error=\"insufficient_scope\", scope=\"{needs}\"")
-            }
-        }
     }
 }
 
@@ -335,10 +362,10 @@ mod tests {
             (Refusal::UnknownToken, 401, "Bearer realm=\"quorate\", error=\"invalid_token\""),
             (role, 403, "Bearer realm=\"quorate\", error=\"insufficient_scope\", scope=\"write\""),
         ] {
-            let shown = refusal.problem(&request).render("t").to_string();
+            let shown = refusal.problem(&described(&request)).render("t").to_string();
             assert!(!shown.contains(READER) && !shown.contains("access_token"), "{shown}");
             assert_eq!(shown.contains("role `write`"), status == 403, "{shown}");
-            let response = refusal.answer(&request);
+            let response = refusal.answer(&described(&request));
             assert_eq!(response.status().as_u16(), status);
             assert_eq!(response.headers()[header::WWW_AUTHENTICATE], challenge);
         }

@@ -104,6 +104,10 @@ impl Tokens {
         if all.is_empty() { vec![0] } else { all }
     }
 
+    pub(super) fn has(&self, fingerprint: u64) -> bool {
+        self.known.iter().flatten().any(|known| known.fingerprint == fingerprint)
+    }
+
     /// The entry of this token. Takes the same time for a known token as for an unknown one.
     pub(super) fn find(&self, token: &[u8]) -> Option<&Known> {
         if token.len() > LEN_MAX {

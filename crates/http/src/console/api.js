@@ -1,6 +1,6 @@
 // Requests to this node. Every route is written with its method, as one string, and tests compare it with the API's description.
 
-/* global h */
+/* global h, isLimited, STAND_INS */
 /* exported attempt, call, change, download, follow, isRefusal, randomKey, readClusterEvents, TOKEN, Unanswered */
 
 // Longer than a node takes to say that there is no quorum.
@@ -42,6 +42,8 @@ function send(route, { id = "", query = {}, body, headers = {}, signal }) {
 }
 
 async function call(route, request = {}) {
+  const entries = isLimited() && STAND_INS[route]?.();
+  if (entries) return { data: await Promise.all(entries), has_more: false };
   // A browser resolves these segments even if they are escaped, so the request would reach another route.
   const dots = [request.id].flat().find((id) => id === "." || id === "..");
   if (dots !== undefined) throw new Refused(400, { detail: `A browser cannot send the name “${dots}”. Use another client.` });

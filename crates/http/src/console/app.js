@@ -4,6 +4,7 @@
 //                 ▲                     ▲ every few seconds, and after each event that the page follows
 
 /* global attention, button, countCases, follow, h, nodes, patch, problem, svg, TOKEN, Unanswered, watchMetrics */
+/* global completeQuery, isLimited, mayChange, mayOpen, readRights, removeUnusable, rights, tokenPage */
 /* exported addPage, ask, draw, field, frame, link, notify, of, refresh, soon, start */
 
 const pages = new Map();
@@ -27,8 +28,9 @@ function link(path, query = {}) {
   return "#/" + path.map(encodeURIComponent).join("/") + (given.length > 0 ? `?${new URLSearchParams(given)}` : "");
 }
 
-function visit() {
-  const [path, query = ""] = location.hash.slice(2).split("?");
+/** The path of the page, its arguments and its query. */
+function parseAddress(hash) {
+  const [path, query = ""] = hash.slice(2).split("?");
   const [name, ...args] = path.split("/").map((part) => {
     try {
       return decodeURIComponent(part);
@@ -36,17 +38,30 @@ function visit() {
       return part;
     }
   });
-  const isFirst = frame.page === null;
-  const page = pages.get(name) ?? [...pages.values()].find((other) => other !== attention);
+  return [name, args, Object.fromEntries(new URLSearchParams(query))];
+}
+
+const usablePages = () => [...pages.values()].filter((page) => mayOpen(page.path));
+
+/** The page of the address. If there is none, or if the token cannot use it, the first page that it can use. */
+function choosePage() {
+  const [name, args, query] = parseAddress(location.hash);
+  if (pages.has(name) && mayOpen(name, args, query)) return [pages.get(name), args, query];
+  return [usablePages().find((other) => other !== attention), [], {}];
+}
+
+function visit() {
+  const [page, args, query] = choosePage();
+  const isFirst = frame.round <= 1;
   const isOther = page !== frame.page || args.join("/") !== frame.args.join("/");
-  Object.assign(frame, { page, args, query: Object.fromEntries(new URLSearchParams(query)) });
+  Object.assign(frame, { page, args, query: completeQuery(page.path, args, query) });
   if (isOther) {
     Object.assign(frame, { data: null, error: null });
     lastPlaces.clear();
   }
   frame.following?.abort();
   frame.following = new AbortController();
-  const followed = page.follow?.(args);
+  const followed = rights.token === null ? undefined : page.follow?.(args);
   if (followed !== undefined) follow(followed, frame.following.signal, soon);
   openMenu(false);
   draw();
@@ -76,6 +91,7 @@ async function repeat() {
   const { round, page, args, query, repeated } = frame;
   let result;
   try {
+    if (rights.token === null) return await signIn();
     result = { data: await page.load(args, query, repeated), error: null };
   } catch (error) {
     result = { error };
@@ -87,24 +103,37 @@ async function repeat() {
   if (result.error?.status !== 401) frame.timer = setTimeout(repeat, document.hidden ? 30_000 : (page.every_ms ?? 5000));
 }
 
+/** Nothing else is requested before the rights are known, because the node logs each refusal. */
+async function signIn() {
+  await readRights();
+  if (!isLimited() && !signIn.isDone) {
+    watchMetrics();
+    countCases();
+  }
+  signIn.isDone = true;
+  return visit();
+}
+
 function draw() {
   const { page, args, query, data, error } = frame;
   const needsToken = error?.status === 401;
   const head = (data !== null && !needsToken && page.head?.(data, args, query)) || {};
   document.title = `${[...args, page.name].join(" · ")} · Quorate console`;
   patch(of("title"), nodes(needsToken ? "Sign in" : head.title ?? page.name));
-  for (const part of ["above", "beside", "below", "actions"]) patch(of(part), nodes(head[part]));
+  const usable = (parts) => removeUnusable(nodes(parts), page.path, parseAddress);
+  for (const part of ["above", "beside", "below"]) patch(of(part), usable(head[part]));
+  patch(of("actions"), nodes(mayChange() && head.actions));
   patch(of("nav"), navigation());
   of("login").hidden = !needsToken;
   of("page").hidden = needsToken;
   of("forget").hidden = sessionStorage.getItem(TOKEN) === null;
-  if (needsToken) return askForToken();
+  if (needsToken) return askForToken(error);
   showConnection(error);
   const parts = [];
   if (error !== null) parts.push(h("div", { "data-key": "problem" }, problem(error)));
   if (data !== null) parts.push(h("div", { "data-key": "data", class: "stack" }, page.show(data, args, query)));
   else if (error === null) parts.push(h("p", { "data-key": "wait", class: "quiet" }, "Loading …"));
-  moving(() => patch(of("page"), parts));
+  moving(() => patch(of("page"), usable(parts)));
 }
 
 function showConnection(error) {
@@ -114,7 +143,8 @@ function showConnection(error) {
 }
 
 function navigation() {
-  const groups = [...new Set([...pages.values()].map((page) => page.group))];
+  const shown = rights.token === null ? [] : usablePages();
+  const groups = [...new Set(shown.map((page) => page.group))];
   const entry = (page) => {
     const waiting = page.badge?.() ?? 0;
     const props = { href: link([page.path]), "aria-current": page === frame.page ? "page" : null };
@@ -122,7 +152,7 @@ function navigation() {
       waiting > 0 && h("span", { class: "count" }, waiting, h("span", { class: "unseen" }, " open"))));
   };
   return groups.map((group) => h("div", { "data-key": group }, group !== "" && h("p", {}, group),
-    h("ul", {}, [...pages.values()].filter((page) => page.group === group).map(entry))));
+    h("ul", {}, shown.filter((page) => page.group === group).map(entry))));
 }
 
 /** Where an element was that has left the page: a shard, for example, has no owner until the next one is elected. */
@@ -214,10 +244,11 @@ function notify(text) {
 
 // ---- the token, the theme, the menu
 
-function askForToken() {
+function askForToken({ problem: { reason } }) {
   const wasSent = sessionStorage.getItem(TOKEN) !== null;
   sessionStorage.removeItem(TOKEN);
-  if (wasSent) of("login-why").textContent = "This node does not know that token.";
+  const isSuspended = reason === "suspended";
+  if (wasSent) of("login-why").textContent = isSuspended ? "That token is suspended after a restore." : "This node does not know that token.";
   patch(of("connection"), []);
   of("token").focus();
 }
@@ -237,10 +268,13 @@ function searchByKey(event) {
 }
 
 function start() {
+  addPage(tokenPage);
   of("login").addEventListener("submit", (event) => {
     event.preventDefault();
     sessionStorage.setItem(TOKEN, of("token").value.trim());
     of("token").value = "";
+    // The page has data and timers for the token before.
+    if (rights.token !== null) return location.reload();
     frame.error = null;
     visit();
   });
@@ -263,6 +297,4 @@ function start() {
   addEventListener("hashchange", visit);
   document.addEventListener("visibilitychange", () => document.hidden || repeat());
   visit();
-  watchMetrics();
-  countCases();
 }

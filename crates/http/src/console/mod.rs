@@ -9,21 +9,24 @@
 //! functions of the scripts here. Each has a scope of its own, so their names do not collide:
 //!
 //! ```text
-//! dom ─ api ─ app ─ lists ─ charts ─ attention ─ { … } ─ { … } ─ cluster ─ supervision ─ start()
+//! dom ─ api ─ app ─ lists ─ charts ─ attention ─ scopes ─ { … } ─ { … } ─ cluster ─ supervision ─ start()
 //! ```
 
 use crate::{
     api::{Api, extract::Params, problem::Problem},
+    auth::{Caller, Role, access},
     routes,
     routes::Routes,
 };
 use axum::{
-    Router,
-    extract::State,
+    Json, Router,
+    extract::{Request, State},
     http::{Uri, header},
+    middleware::{Next, from_fn},
     response::{IntoResponse, Redirect, Response},
 };
 use quorate_telemetry::__private::program;
+use serde_json::json;
 
 const PAGE: &str = include_str!("page.html");
 const STYLE: &str = include_str!("style.css");
@@ -37,6 +40,8 @@ const FRAME: [&str; 6] = [
     include_str!("attention.js"),
 ];
 const OPERATORS: &str = concat!(include_str!("cluster.js"), include_str!("supervision.js"));
+/// It knows the pages of tasks, runs and documents, as the scopes themselves do.
+const SCOPES: &str = include_str!("scopes.js");
 
 /// The document, except for its nonce.
 pub struct Document(pub(crate) String);
@@ -45,14 +50,14 @@ impl Document {
     /// The document with the pages that these scripts add.
     pub fn new(app: &[&str]) -> Self {
         let app: String = app.iter().map(|script| format!("{{\n{script}}}\n")).collect();
-        let script = format!("\"use strict\";\n{}{app}{OPERATORS}start();\n", FRAME.concat());
+        let script = format!("\"use strict\";\n{}{SCOPES}{app}{OPERATORS}start();\n", FRAME.concat());
         Self(program::named(&PAGE.replace("{{style}}", STYLE).replace("{{script}}", &script)))
     }
 }
 
 /// The route `/console`.
 pub fn routes() -> Router<Api> {
-    page().into_router()
+    page().into_router().route_layer(from_fn(rights_or_page))
 }
 
 pub(crate) fn page() -> Routes {
@@ -65,6 +70,9 @@ pub(crate) fn redirect() -> Routes {
 }
 
 /// Open the console.
+///
+/// With `Accept: application/json`, the request needs a token, and the response has its `name`, `role` and `scopes`. The
+/// page uses that to show only what the token can do.
 #[utoipa::path(
     get, operation_id = "open_console", path = "/console", tag = "operations",
     responses((status = 200, description = "The page", body = String, content_type = "text/html"))
@@ -82,6 +90,17 @@ pub async fn console(State(api): State<Api>, uri: Uri) -> Result<Response, Probl
 pub async fn home(uri: Uri) -> Result<Redirect, Problem> {
     Params::none(&uri)?;
     Ok(Redirect::temporary("console"))
+}
+
+async fn rights_or_page(request: Request, page: Next) -> Response {
+    if !access::asks_for_rights(&request) {
+        return page.run(request).await;
+    }
+    let rights = match request.extensions().get::<Caller>() {
+        Some(Caller { name, role, rights, .. }) => json!({"name": &**name, "role": role, "scopes": rights.scopes()}),
+        None => json!({"name": null, "role": Role::Admin, "scopes": []}),
+    };
+    ([(header::CACHE_CONTROL, "no-store")], Json(rights)).into_response()
 }
 
 /// Only the style and the script with this `nonce` are allowed.

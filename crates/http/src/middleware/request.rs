@@ -19,9 +19,9 @@ use crate::{
         problem::{Code, MEDIA_TYPE, Problem, RawMember, body_text},
     },
     auth::{
-        Caller, Guard,
+        self, Caller, Guard,
         agreement::{self, Admission},
-        audit,
+        audit::{self, RefusalLimit},
     },
     options::Options,
 };
@@ -35,7 +35,7 @@ use axum::{
 };
 use futures::{
     FutureExt,
-    future::{Either, ready},
+    future::{BoxFuture, Either, ready},
 };
 use metrics::{counter, histogram};
 use quorate_runtime::{
@@ -59,6 +59,7 @@ pub struct Gate {
     trusted: Trusted,
     /// `None` without tokens.
     guard: Option<Guard>,
+    refusal_limit: RefusalLimit,
     /// `None` if the cluster's settings do not apply to these routes.
     shared: Option<SharedSettings>,
     /// `None` in tests without a node.
@@ -84,7 +85,8 @@ impl Gate {
         if let Some(shared) = &shared {
             agreement::share(shared, guard.as_ref(), &options.trusted_origins);
         }
-        Arc::new(Self { phase, trusted: Trusted::of(&options.trusted_origins), guard, shared, cluster })
+        let trusted = Trusted::of(&options.trusted_origins);
+        Arc::new(Self { phase, trusted, guard, refusal_limit: RefusalLimit::default(), shared, cluster })
     }
 
     /// Wraps each route of a router; see the module.
@@ -95,23 +97,41 @@ impl Gate {
         }))
     }
 
-    fn check(&self, request: &mut Request, cors: Option<&Cors>) -> Checked {
-        // Before the access check: a browser asks without a token whether it may send one.
-        if cors.is_some_and(|cors| cors.is_preflight) {
-            return Checked::Answered(StatusCode::NO_CONTENT.into_response());
-        }
-        let caller = match self.guard.as_ref().map_or(Ok(None), |guard| guard.pass(request)) {
-            Ok(caller) => caller,
-            Err(refusal) => return Checked::Answered(*refusal),
+    /// Answers a request that needs neither a token nor a line in the audit log, or that has passed the access check.
+    fn answer(
+        self: &Arc<Self>,
+        request: Request,
+        caller: Option<&Caller>,
+        next: &mut Route,
+    ) -> impl Future<Output = Response> + use<> {
+        let checked = match cors::cross_site_refusal(&self.trusted, &request) {
+            Some(refusal) => Checked::Answered(refusal),
+            None => self.check_agreement(&request, caller),
         };
-        if let Some(refusal) = cors::cross_site_refusal(&self.trusted, request) {
-            return Checked::Answered(refusal);
+        let work = admission::work_of(request.method(), request.extensions().get::<MatchedPath>());
+        let refusal = match (&checked, &work, &self.cluster) {
+            (Checked::Passed, Some((method, route)), Some(cluster)) => {
+                cluster.early_refusal(method, (**route).as_ref())
+            }
+            _ => None,
+        };
+        // A route is always ready, and begins its work when it is polled.
+        let call = |request| as_one_request(work, next.call(request)).map(|Ok(response)| response);
+        match (checked, refusal) {
+            (Checked::Passed, None) => Either::Left(call(request)),
+            (Checked::Passed, Some(refusal)) => Either::Right(admission::refuse(request.into_body(), refusal).boxed()),
+            (Checked::Answered(answer), _) => Either::Right(ready(answer).boxed()),
+            (Checked::BeforeJoin(admission), _) => {
+                Either::Right(self.clone().answer_across_join(admission, call(request)).boxed())
+            }
         }
-        let checked = self.check_agreement(request, caller.as_ref());
-        if !matches!(checked, Checked::Answered(_)) {
-            audit::log(caller.as_ref().map(|caller| &*caller.name), request);
-        }
-        checked
+    }
+
+    fn answer_guarded(self: Arc<Self>, request: Request, mut next: Route) -> BoxFuture<'static, Response> {
+        Box::pin(async move {
+            let route = |request: Request, caller: Option<&Caller>| self.answer(request, caller, &mut next).boxed();
+            auth::guarded(self.guard.as_ref(), &self.refusal_limit, request, route).await
+        })
     }
 
     fn check_agreement(&self, request: &Request, caller: Option<&Caller>) -> Checked {
@@ -120,8 +140,8 @@ impl Gate {
         }
         let origin = request.headers().get(header::ORIGIN).filter(|_| self.trusted.includes(request.headers()));
         let admission = Admission {
-            token: caller.and_then(|caller| caller.fingerprint),
-            is_stored: caller.is_some_and(|caller| caller.fingerprint.is_none()),
+            token: caller.and_then(Caller::fingerprint),
+            is_stored: caller.is_some_and(|caller| caller.fingerprint().is_none()),
             origin: origin.map(|origin| SharedSettings::fingerprint(origin.as_bytes())),
         };
         if *self.phase.borrow() == Phase::Joining {
@@ -165,30 +185,19 @@ fn wrap(
     let has_key = request.headers().contains_key(IDEMPOTENCY_KEY);
 
     let cors = Cors::of(&gate.trusted, &request);
-    let checked = span.in_scope(|| catch_unwind(AssertUnwindSafe(|| gate.check(&mut request, cors.as_ref()))));
-    let work = admission::work_of(&method, route.as_ref());
-    let refusal = match (&checked, &work, &gate.cluster) {
-        (Ok(Checked::Passed), Some((method, route)), Some(cluster)) => {
-            cluster.early_refusal(method, (**route).as_ref())
+    let begin = || {
+        // Before the access check: a browser asks without a token whether it may send one.
+        if cors.as_ref().is_some_and(|cors| cors.is_preflight) {
+            Either::Right(ready(StatusCode::NO_CONTENT.into_response()).boxed())
+        } else if gate.guard.is_some() || audit::needs_line_without_token(&request) {
+            Either::Right(gate.clone().answer_guarded(request, next.clone()))
+        } else {
+            Either::Left(gate.answer(request, None, next))
         }
-        _ => None,
     };
-    // A route is always ready, and begins its work when it is polled.
-    let call = |request| as_one_request(work, next.call(request)).map(|Ok(response)| response);
-    let answered = match checked {
+    let answered = match span.in_scope(|| catch_unwind(AssertUnwindSafe(begin))) {
         Err(panic) => Either::Left(ready(Err(panic))),
-        Ok(Checked::Answered(answer)) => Either::Left(ready(Ok(answer))),
-        Ok(Checked::Passed) => {
-            let answer = match refusal {
-                None => Either::Left(call(request)),
-                Some(refusal) => Either::Right(admission::refuse(request.into_body(), refusal).boxed()),
-            };
-            Either::Right(AssertUnwindSafe(answer).catch_unwind())
-        }
-        Ok(Checked::BeforeJoin(admission)) => {
-            let answer = gate.clone().answer_across_join(admission, call(request)).boxed();
-            Either::Right(AssertUnwindSafe(Either::Right(answer)).catch_unwind())
-        }
+        Ok(answer) => Either::Right(AssertUnwindSafe(answer).catch_unwind()),
     };
     Traceparent::run(Some(context), span.clone(), answered).map(move |outcome| {
         let _in_request = span.enter();

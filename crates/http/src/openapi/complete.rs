@@ -269,7 +269,7 @@ fn security_schemes() -> Value {
     json!({"bearer": {
         "type": "http",
         "scheme": "bearer",
-        "description": "Asked for by nodes with `http.tokens` in their configuration, by all routes but the probes. \
+        "description": "Asked for by nodes with `http.tokens` in their configuration, by all routes but the probes and the pages. \
             Nodes without them answer requests for administration from their own machine only. \
             A token has one of the roles `metrics`, `read`, `write` and `admin`, each of which includes those before it; \
             the role that a route needs is named with it.",

@@ -6,21 +6,26 @@
 //! only after an operator has resumed them.
 
 use super::View;
+use crate::request::Unavailable;
 use parking_lot::RwLock;
+use quorate_entity::{GroupId, ShardId};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
+    time::Duration,
 };
-use tokio::sync::Notify;
+use tokio::sync::{Notify, futures::Notified, watch};
 
 /// Maximum number of tokens. Every node reads the whole catalog each second.
 const TOKENS_MAX: usize = 256;
 /// Maximum number of the scopes of all tokens together.
 const SCOPES_MAX: usize = 2048;
+/// The time for which a request with an unknown token waits for the catalog's owner. It covers an election.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A token, without its text.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,9 +86,16 @@ pub struct Tokens(Arc<BTreeMap<String, TokenEntry>>);
 pub struct KnownTokens {
     /// The version of the catalog, and its tokens.
     latest: RwLock<(u64, Tokens)>,
+    /// False while a new node may not have read the tokens yet.
     is_complete: AtomicBool,
+    changed: Notify,
     /// A node follows the changes only if its HTTP interface asks for tokens.
     pub(crate) wanted: Notify,
+    pub(crate) confirmation_wanted: Notify,
+    /// Number of the reads for confirmations that have begun.
+    reads: AtomicU64,
+    /// The number of the latest one that has succeeded, and `true` if a restore was in progress before it.
+    last_read: watch::Sender<(u64, bool)>,
 }
 
 impl Tokens {
@@ -175,9 +187,40 @@ impl KnownTokens {
         self.latest.read().1.0.get(hash).cloned()
     }
 
-    /// False while a new node may not have read the tokens yet.
-    pub fn is_complete(&self) -> bool {
-        self.is_complete.load(Ordering::Acquire)
+    /// Completes at the first change of the tokens after this call.
+    pub fn next_change(&self) -> Notified<'_> {
+        self.changed.notified()
+    }
+
+    /// Brings the copy up to date. Until then, a token that it lacks may well be valid.
+    ///
+    /// # Errors
+    /// [`Unavailable::Restoring`] if the copy is current, but a restore may still add tokens. Any other error means that the
+    /// node has not reached the catalog's owner.
+    pub async fn confirm(&self) -> Result<(), Unavailable> {
+        let no_quorum = Unavailable::NoQuorum { shard: ShardId(GroupId::CATALOG.0) };
+        if !self.is_complete.load(Ordering::Acquire) {
+            return Err(no_quorum);
+        }
+        // A read that has begun before this call proves nothing.
+        let begun = self.reads.load(Ordering::SeqCst);
+        self.confirmation_wanted.notify_one();
+        let mut last_read = self.last_read.subscribe();
+        let later = tokio::time::timeout(CONFIRMATION_TIMEOUT, last_read.wait_for(|(read, _)| *read > begun)).await;
+        match later.ok().and_then(Result::ok).map(|read| read.1) {
+            Some(false) => Ok(()),
+            Some(true) => Err(Unavailable::Restoring { shard: ShardId(0) }),
+            None => Err(no_quorum),
+        }
+    }
+
+    /// Returns the number of the read.
+    pub(crate) fn begin_read(&self) -> u64 {
+        self.reads.fetch_add(1, Ordering::SeqCst) + 1
+    }
+
+    pub(crate) fn end_read(&self, read: u64, is_restoring: bool) {
+        self.last_read.send_replace((read, is_restoring));
     }
 
     pub(crate) fn set_complete(&self) {
@@ -192,7 +235,11 @@ impl KnownTokens {
     pub(crate) fn update(&self, view: &View) {
         let mut latest = self.latest.write();
         if view.version > latest.0 {
+            let is_changed = latest.1 != view.later.tokens;
             *latest = (view.version, view.later.tokens.clone());
+            if is_changed {
+                self.changed.notify_waiters();
+            }
         }
     }
 }

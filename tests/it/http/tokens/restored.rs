@@ -22,6 +22,11 @@ async fn restored_token_works_only_after_it_is_resumed() {
     old.stop().await;
 
     let new = with_stored_tokens(1).await;
+    // Until the restore has ended, a node cannot know its tokens.
+    let cut_short = stream::iter(file[..1].iter().cloned().map(Ok::<_, Infallible>));
+    new.cluster.restore(cut_short).await.expect_err("the file has only its header");
+    assert_eq!(ask(&new, "GET", "/v1/tasks?queue=mail", &mailer).await.is(503).text("code"), "restoring");
+
     let restore = || new.cluster.restore(stream::iter(file.iter().cloned().map(Ok::<_, Infallible>)));
     restore().await.expect("it is restored");
     assert_eq!(states(&new).await, json!([["mailer", ["queues:mail"], true], ["revoked-after", [], true]]));

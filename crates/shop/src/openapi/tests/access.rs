@@ -36,12 +36,12 @@ fn every_route_is_decided_on_and_every_line_decides_on_a_route() {
 }
 
 #[test]
-fn nothing_is_open_but_the_probes_the_consoles_page_and_stripes_webhooks() {
+fn nothing_is_open_but_the_probes_the_pages_without_data_and_stripes_webhooks() {
     let open: BTreeSet<String> =
         routes().into_iter().filter(|(method, path)| of(method, path) == Open).map(|(_, path)| path).collect();
-    let expected =
-        ["/", "/console", "/healthz", "/livez", "/readyz", "/startupz", "/v1/gateway/stripe"].map(str::to_owned);
-    assert_eq!(open, BTreeSet::from(expected));
+    let pages = ["/", "/console", "/docs", "/docs/", "/docs/{file}"];
+    let others = ["/healthz", "/livez", "/readyz", "/startupz", "/v1/gateway/stripe"];
+    assert_eq!(open, pages.into_iter().chain(others).map(str::to_owned).collect());
     assert_eq!(of(&Method::POST, "/console"), Needs(Admin));
 }
 
