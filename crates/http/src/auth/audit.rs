@@ -136,7 +136,8 @@ impl Line {
             Some(_) => "a sensitive request",
             None => "a refused request",
         };
-        let scopes = noted.request.get("scopes").map(Value::to_string);
+        let scopes = noted.request["scopes"].as_array().filter(|scopes| !scopes.is_empty());
+        let scopes = scopes.map(|scopes| scopes.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" "));
         tracing::info!(
             parent: &self.span,
             token = self.token.as_deref(),

@@ -89,9 +89,9 @@ const tokenPage = {
   load: async () => rights.token,
   show: ({ name, role, scopes }) => [
     card("Rights", facts([["Name", name], ["Role", role], scopes.length > 0 && ["Scopes", scopes.join(", ")]])),
-    scopes.some(isBeginning) && card("Open by name", h("p", { class: "quiet" }, "These scopes cover names that this token cannot list."),
-      scopes.filter(isBeginning).map(showOpener)),
-    h("p", { class: "quiet", "data-key": "hidden" }, "The console shows only the pages that this token can use. The others need a token without scopes, and at least the role read."),
+    scopes.some(isBeginning) && card("Open by name", h("div", { class: "stack tight" },
+      h("p", { class: "quiet" }, "These scopes cover names that this token cannot list."), scopes.filter(isBeginning).map(showOpener))),
+    h("p", { class: "quiet", "data-key": "hidden" }, "The console shows only the pages that this token can use. The others need a token without scopes that may read."),
   ],
 };
 

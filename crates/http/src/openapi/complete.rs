@@ -165,6 +165,7 @@ struct Route {
     is_deletion: bool,
     is_of_the_shop: bool,
     is_admin: bool,
+    is_docs: bool,
     has_id: bool,
     has_body: bool,
     /// Names of its parameters.
@@ -182,6 +183,7 @@ impl Route {
             is_deletion: method == "delete",
             is_of_the_shop: path.starts_with("/v1/"),
             is_admin: path.starts_with("/admin/"),
+            is_docs: path.starts_with("/docs"),
             has_id: path.contains('{'),
             has_body: operation.get("requestBody").is_some(),
             takes: parameters.filter_map(|parameter| parameter["name"].as_str().map(str::to_owned)).collect(),
@@ -218,6 +220,8 @@ impl Route {
             all.extend([403, 412, 422, 429, 504, 507]);
         }
         match self.access {
+            // A node of an older version asks for a token there.
+            Access::Open if self.is_docs => all.extend([401, 403]),
             Access::Open => {}
             // Every role includes this one.
             Access::Needs(Role::Metrics) => _ = all.insert(401),

@@ -56,15 +56,15 @@ async fn revocation_ends_the_streams_of_its_token_on_every_node() {
         let request = request.header("authorization", format!("Bearer {token}")).body(Body::empty());
         let response = shop.routers[node].clone().oneshot(request.expect("a request")).await.expect("infallible");
         assert_eq!(response.status(), 200);
-        tokio::spawn(to_bytes(response.into_body(), usize::MAX))
+        response.into_body()
     };
     let of_order = format!("/v1/orders/{}/events", placed.text("id"));
     let ending = [open(1, &of_order, &revoked).await, open(2, "/admin/v1/events", &revoked).await];
-    let staying = open(1, &of_order, &kept).await;
+    let staying = tokio::spawn(to_bytes(open(1, &of_order, &kept).await, usize::MAX));
 
     ask(&shop, "DELETE", "/admin/v1/tokens/agency", ADMIN).await.is(200);
     for stream in ending {
-        timeout(PATIENCE, stream).await.expect("the stream ends").expect("no panic").expect("no error");
+        timeout(PATIENCE, to_bytes(stream, usize::MAX)).await.expect("the stream ends").expect("no error");
     }
     assert!(!staying.is_finished());
     shop.stop().await;
