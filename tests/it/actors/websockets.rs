@@ -53,3 +53,27 @@ async fn websocket_needs_a_token_keeps_its_slot_and_ends_with_the_node() {
     tokio::time::timeout(PATIENCE, server).await.unwrap().unwrap().unwrap();
     assert!(socket.next().await.is_none_or(|message| message.is_err()));
 }
+
+#[tokio::test]
+async fn websocket_ends_with_its_token() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("token");
+    std::fs::write(&file, TOKEN).unwrap();
+    let entry =
+        TokenOptions { token: None, token_file: Some(file.clone()), ..TokenOptions::new("reader", Role::Read, "") };
+    let app = quorate::http::App { routes: Router::new().route("/v1/echo", get(echo)), ..Default::default() };
+    let builder = Cluster::in_memory(1).routes(app).configure(move |config| config.http.tokens = vec![entry.clone()]);
+    let cluster = builder.start().await.unwrap();
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let request =
+        ClientRequestBuilder::new(format!("ws://{}/v1/echo", listener.local_addr().unwrap()).parse().unwrap());
+    let node = cluster.clone();
+    tokio::spawn(async move { node.serve_on(listener, Router::new()).await });
+
+    let (mut socket, _) = connect_async(request.with_header("authorization", format!("Bearer {TOKEN}"))).await.unwrap();
+    socket.send("hello".into()).await.unwrap();
+    assert_eq!(socket.next().await.unwrap().unwrap(), "hello".into());
+    std::fs::remove_file(file).unwrap();
+    assert!(tokio::time::timeout(PATIENCE, socket.next()).await.unwrap().is_none_or(|message| message.is_err()));
+    cluster.shutdown().await;
+}

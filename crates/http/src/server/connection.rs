@@ -17,6 +17,7 @@ use axum::{
     extract::ConnectInfo,
     http::{Request, Response, header},
 };
+use futures::TryFutureExt;
 use hyper::{
     body::{Frame, Incoming, SizeHint},
     server::conn::{http1, http2},
@@ -127,6 +128,7 @@ impl Rules {
         let ended = match protocol {
             Protocol::Http1 => {
                 let (lender, stream) = upgraded::lend(stream);
+                let service = service_fn(|request| service.call(request).map_ok(|answer| lender.watch(answer)));
                 let ended = self.serve_http1(stream, service, &slot).await;
                 lender.until_returned(&slot).await;
                 ended

@@ -1,11 +1,14 @@
 //! Keeps a connection under the server's control after a route has taken it over, as for a WebSocket.
 
 use super::{connection::Stream, connection_limit::Slot};
+use crate::auth::Revocation;
+use axum::http::{Response, StatusCode};
+use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use std::{
     io::{self, IoSlice},
     pin::Pin,
-    sync::Arc,
+    sync::{Arc, OnceLock},
     task::{Context, Poll, Waker},
     time::Duration,
 };
@@ -21,6 +24,8 @@ const CLOSE_WAIT: Duration = Duration::from_secs(1);
 pub(super) struct Lender {
     shared: Arc<Mutex<Shared>>,
     returned: oneshot::Receiver<()>,
+    /// The end of the token with which a route has taken the connection over.
+    revocation: OnceLock<Revocation>,
 }
 
 /// The side of hyper, and after an upgrade that of the route.
@@ -45,16 +50,28 @@ pub(super) fn lend(stream: Stream) -> (Lender, Lent) {
     let waiting = [Waker::noop().clone(), Waker::noop().clone()];
     let shared = Arc::new(Mutex::new(Shared { stream: Some(stream), waiting }));
     let (_returned, returned) = oneshot::channel();
-    (Lender { shared: shared.clone(), returned }, Lent { shared, _returned })
+    (Lender { shared: shared.clone(), returned, revocation: OnceLock::new() }, Lent { shared, _returned })
 }
 
 impl Lender {
+    /// Passes a response on, and notes whether its token can end the connection.
+    pub fn watch<B>(&self, mut response: Response<B>) -> Response<B> {
+        if response.status() == StatusCode::SWITCHING_PROTOCOLS
+            && let Some(revocation) = response.extensions_mut().remove()
+        {
+            _ = self.revocation.set(revocation);
+        }
+        response
+    }
+
     /// Waits while a route has the connection. That counts as a request in progress, so no other connection replaces it.
     pub async fn until_returned(mut self, slot: &Arc<Slot>) {
         let _in_progress = slot.begin_request();
+        let revoked = OptionFuture::from(self.revocation.take().map(|revocation| revocation.0));
         tokio::select! {
             biased;
             _ = &mut self.returned => {}
+            Some(()) = revoked => {}
             () = slot.closing() => {
                 _ = tokio::time::timeout(CLOSE_WAIT, &mut self.returned).await;
             }
