@@ -55,7 +55,7 @@ use quorate_runtime::{
     cluster::Unavailable,
 };
 use refusal::Refusal;
-use revocation::Watch;
+use revocation::{Interruption, Watch};
 use scoped::ScopedRoute;
 use std::{path::PathBuf, sync::Arc};
 use tokio::{
@@ -258,9 +258,9 @@ pub(crate) async fn guarded(
     let kind = Kind::of(&request, caller.as_ref().is_some_and(|caller| !caller.rights.is_limited()));
     let line = Line::new(&request, kind, caller.as_ref().map(|caller| caller.name.clone()), limit);
     let Some((guard, caller)) = guard.zip(caller) else { return line.around(route(request, None)).await };
-    let is_interruptible = revocation::is_interruptible(&request);
+    let interruption = Interruption::prepare(&mut request);
     let answer = route(request, Some(&caller));
-    line.around(Watch::new(guard.clone(), caller).around(answer, is_interruptible).boxed()).await
+    line.around(Watch::new(guard.clone(), caller).around(answer, interruption).boxed()).await
 }
 
 /// The method and the path, without the query, which may contain a token by mistake.

@@ -3,6 +3,7 @@
 //! A change that has begun goes on, because a 401 would tell its client that nothing has happened.
 
 use super::{Caller, Guard, refusal::Refusal};
+use crate::api::Draining;
 use axum::{
     body::Body,
     extract::{MatchedPath, Request},
@@ -16,14 +17,24 @@ use futures::{
 };
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Body as _;
+use tokio_util::sync::CancellationToken;
 
-/// The long polls of workers. The leases of a request that is dropped are given back.
+/// The long polls of workers.
 const LEASES: [&str; 2] = ["/v1/queues/{queue}/lease", "/v1/runs/lease"];
 
 /// An extension of a response that takes its connection over, as for a WebSocket. The server then closes the connection
 /// when this completes.
 #[derive(Clone)]
 pub struct Revocation(pub Shared<BoxFuture<'static, ()>>);
+
+/// The way in which a revocation ends a route that has not answered yet.
+pub(super) enum Interruption {
+    Never,
+    Drop,
+    /// The route ends its wait as it does when the node stops. If it were dropped, the queue's owner could still lease a
+    /// task for it, and that task would wait until its lease has run out.
+    Drain(CancellationToken),
+}
 
 /// Watches the token of one request.
 pub(super) struct Watch {
@@ -37,16 +48,19 @@ impl Watch {
     }
 
     /// Runs the route, and makes its response end with the token.
-    pub async fn around(self, route: BoxFuture<'static, Response>, is_interruptible: bool) -> Response {
-        let mut response = if is_interruptible {
-            tokio::select! {
-                // The route may have data that was written after the revocation.
-                biased;
-                () = self.revoked() => return Refusal::Revoked { name: self.caller.name.clone() }.answer(""),
-                response = route => response,
+    pub async fn around(self, mut route: BoxFuture<'static, Response>, interruption: Interruption) -> Response {
+        let answered = tokio::select! {
+            // The route may have data that was written after the revocation.
+            biased;
+            () = self.revoked(), if !matches!(interruption, Interruption::Never) => None,
+            response = &mut route => Some(response),
+        };
+        let Some(mut response) = answered else {
+            if let Interruption::Drain(draining) = interruption {
+                draining.cancel();
+                route.await;
             }
-        } else {
-            route.await
+            return Refusal::Revoked { name: self.caller.name }.answer("");
         };
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
             response.extensions_mut().insert(Revocation(self.into_future().shared()));
@@ -76,10 +90,21 @@ impl Watch {
     }
 }
 
-/// True if the route of a request may be dropped before it has answered.
-pub(super) fn is_interruptible(request: &Request) -> bool {
-    let route = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
-    matches!(*request.method(), Method::GET | Method::HEAD) || LEASES.iter().any(|lease| route.ends_with(lease))
+impl Interruption {
+    /// A lease request gets a [`Draining`] of its own.
+    pub fn prepare(request: &mut Request) -> Self {
+        if matches!(*request.method(), Method::GET | Method::HEAD) {
+            return Self::Drop;
+        }
+        let route = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
+        if !LEASES.iter().any(|lease| route.ends_with(lease)) {
+            return Self::Never;
+        }
+        let of_server = request.extensions().get::<Draining>();
+        let own = of_server.map_or_else(CancellationToken::new, |draining| draining.0.child_token());
+        request.extensions_mut().insert(Draining(own.clone()));
+        Self::Drain(own)
+    }
 }
 
 /// A stream of events simply ends, and its client learns the reason when it connects again. Any other body fails, so that

@@ -71,7 +71,7 @@ async fn revocation_ends_the_streams_of_its_token_on_every_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn worker_that_waits_with_a_revoked_token_gets_401_and_no_task() {
+async fn worker_that_waits_with_a_revoked_token_gets_401_and_holds_no_later_task() {
     let shop = with_stored_tokens(1).await;
     let mailer = create_token(&shop, "mailer", "write", &["queues:mail"]).await;
     let lease = json!({"wait": "60s", "worker": "w1"});
@@ -79,10 +79,10 @@ async fn worker_that_waits_with_a_revoked_token_gets_401_and_no_task() {
         let is_waiting = || async { ask(&shop, "GET", "/v1/queues/mail", ADMIN).await.text.contains("w1") };
         wait_until("the worker waits", PATIENCE, is_waiting).await;
         ask(&shop, "DELETE", "/admin/v1/tokens/mailer", ADMIN).await.is(200);
-        change(&shop, "POST /v1/tasks", ADMIN, &json!({"queue": "mail", "payload": 1})).await.is(201);
     };
     let (refused, ()) = tokio::join!(change(&shop, "POST /v1/queues/mail/lease", &mailer, &lease), revoke);
     assert!(refused.is(401).text("detail").contains("revoked"));
+    change(&shop, "POST /v1/tasks", ADMIN, &json!({"queue": "mail", "payload": 1})).await.is(201);
     let leased = change(&shop, "POST /v1/queues/mail/lease", ADMIN, &json!({"wait": "20s"})).await.is(200);
     assert_eq!(leased.body["tasks"][0]["payload"], 1);
     shop.stop().await;
