@@ -104,7 +104,8 @@ def test_node_that_waits_for_its_seeds_passes_no_check_and_warns_of_loopback(lab
 
 
 def test_node_serves_and_stops_while_nobody_reads_its_log(lab):
-    lab.init(*nodes(1), *QUICK)
+    # With this filter, the log has the whole path of each request.
+    lab.init(*nodes(1), *QUICK, "--set=telemetry.filter=info,quorate_http=debug")
     os.mkfifo(lab.folder / "n1.log")
     pipe = os.open(lab.folder / "n1.log", os.O_RDWR)
     lab.start_node(1)
