@@ -131,8 +131,7 @@ impl Pair {
     }
 
     fn tell(&self, place: &CertsPlace, issued: &Issued, what_now: &str) -> Result<(), Failure> {
-        let since = issued.not_after.duration_since(UNIX_EPOCH).unwrap_or_default();
-        let not_after = rfc3339(u64::try_from(since.as_millis()).unwrap_or(u64::MAX));
+        let not_after = timestamp(issued.not_after);
         let (certificate, key) = (self.certificate.display(), self.key.display());
         if place.json {
             let made = serde_json::json!({
@@ -142,6 +141,12 @@ impl Pair {
         }
         output::answer(&format!("{certificate} and {key}, valid until {not_after}: {what_now}"))
     }
+}
+
+/// A time in the form of RFC 3339.
+pub(super) fn timestamp(time: SystemTime) -> String {
+    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    rfc3339(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
 
 /// Writes a file. An existing file is replaced atomically.

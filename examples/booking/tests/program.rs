@@ -60,6 +60,7 @@ async fn node_from_init_takes_backups_shows_its_version_and_survives_sighup() {
     let settings = ["--set", &store, "--set", "backup.every=1s", "--set", "http.drain_delay=0s"];
     let steps = stdout(run(dir.path(), &[&["init", "site", "--node", &format!("n1={host}")][..], &settings].concat()));
     assert!(steps.contains("booking node --config n1/node.toml") && !steps.contains("quorate"), "{steps}");
+    assert!(steps.contains("`booking grow`") && !steps.contains("sandbox"), "{steps}");
     for file in ["n1/booking.service", "n1/node.toml", "admin/env", "cluster.toml"] {
         let text = fs::read_to_string(dir.path().join("site").join(file)).expect(file);
         assert!(text.contains("booking") && !text.contains("quorate"), "{file}: {text}");

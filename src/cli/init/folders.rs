@@ -1,177 +1,141 @@
-//! Writes the files of a plan that are missing.
+//! Brings the folders of a directory into line with its plan.
 
 use super::{
-    plan::{self, Plan},
-    templates,
+    certificates::Issuer,
+    change::Change,
+    directory::Directory,
+    host::Host,
+    node_file,
+    plan::{self, HTTPS_PORT, Node, Plan},
+    secrets,
+    templates::{self, OPTIONAL_ADDRESSES},
+    unit,
 };
 use crate::cli::{
     Failure,
-    certs::{DAY, PUBLIC, SECRET, place},
-    output,
-    tokens::new_secret,
-};
-use quorate_http::__private::token_hash;
-use quorate_net::{
-    files::text,
-    transport::tls::{Authority, Issued},
+    certs::{PUBLIC, SECRET},
 };
 use quorate_telemetry::__private::program;
-use std::{collections::BTreeMap, fs::DirBuilder, os::unix::fs::DirBuilderExt, path::Path, time::Duration};
+use std::fs;
 
-const AUTHORITY_LIFETIME: Duration = DAY.saturating_mul(3650);
-const LIFETIME: Duration = DAY.saturating_mul(365);
-const BALANCER_CERTIFICATE: &str = "haproxy/https.pem";
-const PLAN_COMMENT: &str = "# `quorate init` makes the files of further nodes from this one. No node reads it.\n\
-    # A change here changes no existing file. Write each key whole and in quotes, as in \"cluster.shards\" = 6.";
+const HAPROXY: &str = "haproxy/haproxy.cfg";
+const PROMETHEUS: &str = "prometheus/prometheus.yml";
+const PLAN_COMMENT: &str = "# `quorate init` makes the other files from this one, and names those that differ. No node reads it.\n\
+    # Write each key whole and in quotes, as in \"cluster.shards\" = 6.";
 
-struct Folders<'a> {
-    dir: &'a Path,
-    written: Vec<String>,
-}
-
-/// Returns the names of the files that were written. A new plan gets the hashes of its first tokens.
-pub fn write(dir: &Path, before: &Plan, plan: &mut Plan) -> Result<Vec<String>, Failure> {
-    let mut folders = Folders { dir, written: Vec::new() };
-    folders.refuse_conflicts(before, plan)?;
-    if before.nodes.is_empty() {
-        folders.create_secrets(plan)?;
+/// A new plan gets the hashes of its first tokens.
+pub fn write(dir: &mut Directory, change: &mut Change) -> Result<(), Failure> {
+    refuse_conflicts(dir, change)?;
+    if change.is_first() {
+        secrets::create(dir, change)?;
     }
-    let secret = folders.read("authority/secret")?;
-    let root = folders.read("authority/ca.crt")?;
-    let authority = Authority::load(&root, &folders.read("authority/ca.key")?);
-    let authority = authority.map_err(|why| Failure::operation(format!("{}/authority: {why}", dir.display())))?;
-    if folders.read("admin/ca.crt").is_ok_and(|trusted| !trusted.contains(root.trim())) {
-        return Err(Failure::operation(
-            "admin/ca.crt lacks authority/ca.crt; put the cluster's authority back, or first give the new ca.crt to every folder",
-        ));
+    let change = &*change;
+    let plan = &change.plan;
+    let secret = secrets::current(dir, &change.before)?;
+    let issuer = Issuer::load(dir, change)?;
+    for node in change.removed() {
+        delete_folder(dir, node)?;
     }
-    let stored = toml::to_string(&*plan).map_err(|error| Failure::operation(error.to_string()))?;
-    folders.replace(plan::FILE, &format!("{}\n\n{stored}", program::named(PLAN_COMMENT)), SECRET)?;
+    let stored = toml::to_string(plan).map_err(|error| Failure::operation(error.to_string()))?;
+    // An unchanged plan keeps the operator's comments.
+    if toml::to_string(&Plan::read(&dir.path)?).as_ref() != Ok(&stored) {
+        dir.replace(plan::FILE, &format!("{}\n\n{stored}", program::named(PLAN_COMMENT)), SECRET)?;
+    }
 
+    secrets::distribute(dir, plan, &secret)?;
     for node in &plan.nodes {
-        let file = |name: &str| format!("{}/{name}", node.name);
-        folders.add(&file("secret"), &secret, SECRET)?;
-        folders.add(&file("ca.crt"), &root, PUBLIC)?;
-        folders.add_pair(&file("node"), || authority.issue(&node.name, LIFETIME))?;
-        folders.add_pair(&file("https"), || authority.issue_https(&with_loopback([&node.host]), LIFETIME))?;
-        folders.add(&file(&format!("{}.service", program::name())), &templates::service(), PUBLIC)?;
-        // It may have the key of a card gateway.
-        folders.add(&file("node.toml"), &templates::node(plan, node), SECRET)?;
+        issuer.write_root(dir, &node.name)?;
+        issuer.write_node(dir, node)?;
+        let values = node_file::write(dir, change, node)?;
+        unit::write(dir, node, &values)?;
+        node_file::check_named_files(dir, node, &values);
     }
     for folder in ["admin", "haproxy", "prometheus"] {
-        folders.add(&format!("{folder}/ca.crt"), &root, PUBLIC)?;
+        issuer.write_root(dir, folder)?;
     }
-    let hosts = with_loopback(plan.balancer.iter().chain(plan.nodes.iter().map(|node| &node.host)));
-    let issued = authority.issue_https(&hosts, LIFETIME).map_err(Failure::operation)?;
-    folders.add(BALANCER_CERTIFICATE, &(issued.certificate + &issued.key), SECRET)?;
-    folders.update("haproxy/haproxy.cfg", &templates::haproxy(before), &templates::haproxy(plan))?;
-    folders.update("prometheus/prometheus.yml", &templates::prometheus(before), &templates::prometheus(plan))?;
-    folders.add("prometheus/alerts.yml", &program::named(templates::ALERTS), PUBLIC)?;
-    let admin = std::path::absolute(dir.join("admin")).map_err(|error| Failure::operation(error.to_string()))?;
-    folders.replace("admin/env", &templates::variables(plan, &admin), PUBLIC)?;
-    Ok(folders.written)
+    issuer.write_balancer(dir, plan)?;
+    write_node_list(dir, change, HAPROXY, templates::haproxy)?;
+    write_node_list(dir, change, PROMETHEUS, templates::prometheus)?;
+    dir.add("prometheus/alerts.yml", &program::named(templates::ALERTS), PUBLIC)?;
+    let admin = std::path::absolute(dir.path.join("admin")).map_err(|error| Failure::operation(error.to_string()))?;
+    dir.replace("admin/env", &templates::variables(plan, &admin), PUBLIC)?;
+    secrets::check_tokens(dir, plan);
+    issuer.check_authority(dir);
+    Ok(())
 }
 
-impl Folders<'_> {
-    fn refuse_conflicts(&self, before: &Plan, plan: &Plan) -> Result<(), Failure> {
-        let dir = self.dir.display();
-        if let Some(node) = plan.nodes[before.nodes.len()..].iter().find(|node| self.has(&node.name)) {
-            return Err(Failure::operation(format!(
-                "{dir}/{} exists, but {} has no such node; move it away",
-                node.name,
-                plan::FILE
-            )));
-        }
-        if before.nodes.is_empty() && self.has("admin/ca.crt") {
-            return Err(Failure::operation(format!(
-                "{dir} has the files of a cluster, but no {}; put it back",
-                plan::FILE
-            )));
-        }
-        if plan.balancer != before.balancer && self.has(BALANCER_CERTIFICATE) {
-            return Err(Failure::operation(format!(
-                "{dir}/{BALANCER_CERTIFICATE} lacks the new name; delete that file, and repeat the command"
-            )));
-        }
-        Ok(())
+fn refuse_conflicts(dir: &Directory, change: &Change) -> Result<(), Failure> {
+    let path = dir.path.display();
+    if let Some(node) = change.added().iter().find(|node| dir.has(&node.name)) {
+        return Err(Failure::operation(format!(
+            "{path}/{} exists, but {} has no such node; move it away",
+            node.name,
+            plan::FILE
+        )));
     }
-
-    fn create_secrets(&mut self, plan: &mut Plan) -> Result<(), Failure> {
-        self.add_pair("authority/ca", || Authority::create(AUTHORITY_LIFETIME).map(|(_, issued)| issued))?;
-        self.add("authority/secret", &(new_secret() + "\n"), SECRET)?;
-        let mut tokens = Vec::new();
-        for (name, role) in [("admin", "admin"), ("prometheus", "metrics")] {
-            let file = format!("{name}/token");
-            self.add(&file, &(new_secret() + "\n"), SECRET)?;
-            let hash = token_hash(self.read(&file)?.trim().as_bytes());
-            tokens.push(BTreeMap::from([("name", name.to_owned()), ("role", role.to_owned()), ("sha256", hash)]));
-        }
-        plan.settings.insert("http.tokens".into(), tokens.into());
-        Ok(())
+    if change.is_first() && dir.has("admin/ca.crt") {
+        return Err(Failure::operation(format!(
+            "{path} has the files of a cluster, but no {}; put it back",
+            plan::FILE
+        )));
     }
-
-    fn has(&self, name: &str) -> bool {
-        self.dir.join(name).symlink_metadata().is_ok()
-    }
-
-    fn read(&self, name: &str) -> Result<String, Failure> {
-        let path = self.dir.join(name);
-        text::read(&path).map_err(|error| {
-            Failure::operation(format!(
-                "{}: {error}; put this file of the cluster back, because a new one would not work",
-                path.display()
-            ))
-        })
-    }
-
-    /// Writes a file unless it exists.
-    fn add(&mut self, name: &str, text: &str, mode: u32) -> Result<(), Failure> {
-        if self.has(name) { Ok(()) } else { self.write(name, text, mode, false) }
-    }
-
-    /// Writes a certificate and its key unless they exist.
-    fn add_pair(&mut self, name: &str, issue: impl FnOnce() -> Result<Issued, String>) -> Result<(), Failure> {
-        let key = format!("{name}.key");
-        let certificate = format!("{name}.crt");
-        if self.has(&key) != self.has(&certificate) {
-            let dir = self.dir.display();
-            return Err(Failure::operation(format!(
-                "{dir} has only one of {certificate} and {key}; delete it to get a new pair"
-            )));
-        }
-        let issued = issue().map_err(Failure::operation)?;
-        self.add(&key, &issued.key, SECRET)?;
-        self.add(&certificate, &issued.certificate, PUBLIC)
-    }
-
-    /// Replaces the text `before`. If somebody has edited the file, the new text goes beside it.
-    fn update(&mut self, name: &str, before: &str, text: &str) -> Result<(), Failure> {
-        if !self.has(name) || self.read(name).is_ok_and(|found| found == before || found == text) {
-            return self.replace(name, text, PUBLIC);
-        }
-        if before == text {
-            return Ok(());
-        }
-        output::note(&format!("warning: {name} has other changes, so it stays; take the new nodes from {name}.new"));
-        self.replace(&format!("{name}.new"), text, PUBLIC)
-    }
-
-    fn replace(&mut self, name: &str, text: &str, mode: u32) -> Result<(), Failure> {
-        if self.read(name).is_ok_and(|found| found == text) { Ok(()) } else { self.write(name, text, mode, true) }
-    }
-
-    fn write(&mut self, name: &str, text: &str, mode: u32, overwrite: bool) -> Result<(), Failure> {
-        let path = self.dir.join(name);
-        let folder = path.parent().unwrap_or(self.dir);
-        let created = DirBuilder::new().recursive(true).mode(0o700).create(folder);
-        created.map_err(|error| Failure::operation(format!("cannot create {}: {error}", folder.display())))?;
-        place(&path, text, mode, overwrite)?;
-        self.written.push(name.to_owned());
-        Ok(())
-    }
+    Ok(())
 }
 
-/// The names for an HTTPS certificate. Health checks and tunnels use loopback.
-fn with_loopback<'a>(hosts: impl IntoIterator<Item = &'a plan::Host>) -> Vec<String> {
-    hosts.into_iter().map(ToString::to_string).chain(["localhost".into(), "127.0.0.1".into()]).collect()
+/// Deletes only the files that the command has written, because the folder may hold the node's data.
+fn delete_folder(dir: &mut Directory, node: &Node) -> Result<(), Failure> {
+    let name = &node.name;
+    for file in ["secret", "ca.crt", "node.crt", "node.key", "https.crt", "https.key", "node.toml"] {
+        dir.delete(&format!("{name}/{file}"))?;
+    }
+    dir.delete(&unit::name(node))?;
+    if dir.has(name) && fs::remove_dir(dir.path.join(name)).is_err() {
+        dir.warnings.push(format!("the folder {name} has other files, so it stays; delete it if you do not need them"));
+    }
+    Ok(())
+}
+
+/// Writes a file that lists the nodes. If somebody has edited it, and it is stale, the new text goes beside it.
+fn write_node_list(
+    dir: &mut Directory,
+    change: &Change,
+    name: &str,
+    template: fn(&Plan) -> String,
+) -> Result<(), Failure> {
+    let text = template(&change.plan);
+    let beside = format!("{name}.new");
+    let found = dir.read(name).unwrap_or_default();
+    // The release that introduced the command did not write this option.
+    let is_for = |plan| template(plan).replace(OPTIONAL_ADDRESSES, "") == found.replace(OPTIONAL_ADDRESSES, "");
+    if !dir.has(name) || is_for(&change.before) || is_for(&change.plan) {
+        dir.replace(name, &text, PUBLIC)?;
+    } else if let Some(defect) = defect_of_list(name, &found, &change.plan) {
+        dir.warnings.push(format!("{name} has other changes, so it stays, but it {defect}; correct it from {beside}"));
+        return dir.replace(&beside, &text, PUBLIC);
+    }
+    dir.delete(&beside)
+}
+
+/// The reason why an edited list of the nodes is stale. A node that only a comment names is left out on purpose.
+fn defect_of_list(name: &str, text: &str, plan: &Plan) -> Option<String> {
+    let planned: Vec<String> = plan.nodes.iter().map(Node::https_address).collect();
+    let mut active = text.lines().flat_map(|line| addresses(line.split('#').next().unwrap_or(line)));
+    if let Some(address) = active.find(|address| !planned.iter().any(|one| one == address)) {
+        return Some(format!("has {address}, which is no node"));
+    }
+    if let Some(address) = planned.iter().find(|one| !addresses(text).any(|address| address == *one)) {
+        return Some(format!("lacks {address}"));
+    }
+    let has_host_names = plan.nodes.iter().any(|node| !node.host.is_ip_address());
+    (name == HAPROXY && has_host_names && !text.contains("init-addr"))
+        .then(|| "lacks `init-addr`, so HAProxy does not start while a host name has no address".into())
+}
+
+/// The words of a text that could be the HTTPS address of a node.
+fn addresses(text: &str) -> impl Iterator<Item = &str> {
+    let words = text.split(|one: char| one.is_whitespace() || "\"',#".contains(one));
+    // Brackets belong to an IPv6 address, or to a list of YAML.
+    let words = words.map(|word| word.trim_end_matches(']'));
+    let words = words.map(|word| if word.contains("]:") { word } else { word.trim_start_matches('[') });
+    words.filter(|word| word.ends_with(&format!(":{HTTPS_PORT}")) && Host::of_address(word).is_some())
 }

@@ -1,23 +1,26 @@
 //! [`Plan`]: the nodes and the settings of a cluster, which `DIR/cluster.toml` keeps between the runs of the command.
 
+use super::host::Host;
 use crate::{
     cli::Failure,
     config::{CONFIG_DIR, Loaded, Override},
 };
-use quorate_runtime::config::{NODE_NAME_FIX, is_loopback, is_node_name};
+use quorate_runtime::config::{NODE_NAME_FIX, is_node_name};
 use quorate_telemetry::__private::program;
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, fmt, io, net::IpAddr, path::Path, str::FromStr};
+use std::{collections::BTreeMap, fmt, io, net::SocketAddr, path::Path};
 use toml::Value;
 
 pub const FILE: &str = "cluster.toml";
 const CLUSTER_PORT: u16 = 7101;
-const HTTPS_PORT: u16 = 8080;
+pub const HTTPS_PORT: u16 = 8080;
 /// The directory has other things with these names.
 const RESERVED_NAMES: [&str; 5] = ["admin", "authority", "haproxy", "prometheus", FILE];
 /// The command itself sets the keys that begin with these words.
 const OWN_KEYS: [&str; 7] =
     ["node.name", "node.advertise", "node.seeds", "cluster.secret", "transport.tls.", "http.tls.", "http.tokens"];
+/// The keys with the addresses on which a node listens.
+pub const LISTEN_KEYS: [&str; 2] = ["node.listen", "node.http"];
 /// The keys that name a file in a node's folder.
 const FILE_KEYS: [(&str, &str); 6] = [
     ("cluster.secret_file", "secret"),
@@ -47,13 +50,8 @@ pub struct Node {
     pub name: String,
     pub host: Host,
     /// Its seeds, and its other keys of the section `[node]`.
-    settings: Settings,
+    pub settings: Settings,
 }
-
-/// A host name or an IP address. It is safe in every file that the command writes.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String")]
-pub struct Host(String);
 
 impl Plan {
     /// An empty plan if the directory has none.
@@ -71,42 +69,80 @@ impl Plan {
         }
     }
 
-    /// Adds the input of one run, and checks the configuration of every node.
-    pub fn extend(
-        &mut self,
-        nodes: &[(String, Host)],
-        balancer: &[Host],
-        given: BTreeMap<String, serde_json::Value>,
-    ) -> Result<(), Failure> {
-        let of_nodes = self.take_settings(given)?;
+    pub fn node(&self, name: &str) -> Option<&Node> {
+        self.nodes.iter().find(|node| node.name == name)
+    }
+
+    /// Adds the nodes that are new, with `settings` as their own.
+    pub fn add_nodes(&mut self, nodes: &[(String, Host)], settings: &Settings) -> Result<(), Failure> {
         let known = self.nodes.len();
         for (name, host) in nodes {
-            self.add_node(Node { name: name.clone(), host: host.clone(), settings: of_nodes.clone() })?;
+            self.add_node(Node { name: name.clone(), host: host.clone(), settings: settings.clone() })?;
         }
+        let addresses = self.addresses();
+        for (index, node) in self.nodes.iter_mut().enumerate().skip(known) {
+            let mut seeds = addresses.clone();
+            if known > 0 {
+                // An added node is not among its own seeds, so it can never found a second cluster.
+                seeds.remove(index);
+            }
+            node.settings.insert("node.seeds".into(), seeds.into());
+        }
+        Ok(())
+    }
+
+    pub fn move_node(&mut self, name: &str, host: &Host) -> Result<(), Failure> {
+        let index = self.index_of(name)?;
+        let node = &mut self.nodes[index];
+        if node.host != *host {
+            node.host = host.clone();
+            node.settings.retain(|key, value| !is_address_of_machine(key, value));
+        }
+        Ok(())
+    }
+
+    pub fn remove_node(&mut self, name: &str) -> Result<(), Failure> {
+        let index = self.index_of(name)?;
+        if self.nodes.len() == 1 {
+            return Err(Failure::usage(format!("{name} is the last node, and cannot be removed; first add another")));
+        }
+        self.nodes.remove(index);
+        Ok(())
+    }
+
+    /// Makes all nodes the seeds of each node. A node then finds its cluster through any member, and nodes that have
+    /// never run can still form one.
+    pub fn reset_seeds(&mut self) {
+        let seeds = self.addresses();
+        for node in &mut self.nodes {
+            node.settings.insert("node.seeds".into(), seeds.clone().into());
+        }
+    }
+
+    /// True if a seed is none of the nodes, as after an edit of the file.
+    pub fn has_unknown_seed(&self) -> bool {
+        let addresses = self.addresses();
+        let lists = self.nodes.iter().filter_map(|node| node.settings.get("node.seeds")?.as_array());
+        lists.flatten().filter_map(Value::as_str).any(|seed| !addresses.iter().any(|address| address == seed))
+    }
+
+    /// Checks the hosts, and the configuration of every node. `chooses_gateway` is true if this run sets its kind.
+    pub fn check(&self, chooses_gateway: bool) -> Result<(), Failure> {
         if self.nodes.is_empty() {
             return Err(Failure::usage("a new cluster needs nodes; name each with --node NAME=HOST"));
         }
-        if nodes.is_empty() && !of_nodes.is_empty() {
-            return Err(Failure::usage("keys of `node` apply only to new nodes; name those with --node NAME=HOST"));
+        for (index, node) in self.nodes.iter().enumerate() {
+            if let Some(other) = self.nodes[..index].iter().find(|other| other.conflicts_with(node)) {
+                return Err(conflict(node, other));
+            }
         }
-        let on_loopback = self.nodes.iter().filter(|node| is_loopback(&node.host.0)).count();
+        let on_loopback = self.nodes.iter().filter(|node| node.host.is_loopback()).count();
         if (1..self.nodes.len()).contains(&on_loopback) {
             return Err(Failure::usage(
                 "other machines cannot reach a loopback address; use those for all nodes, or for none",
             ));
         }
-        // An added node is not among its own seeds, so it can never found a second cluster.
-        let seeds = if known == 0 { &self.nodes[..] } else { &self.nodes[..known] };
-        let seeds: Vec<String> = seeds.iter().map(|seed| seed.host.with_port(CLUSTER_PORT)).collect();
-        for node in &mut self.nodes[known..] {
-            node.settings.insert("node.seeds".into(), seeds.clone().into());
-        }
-        for host in balancer {
-            if !self.balancer.contains(host) {
-                self.balancer.push(host.clone());
-            }
-        }
-        self.nodes.iter().try_for_each(|node| self.check(node))
+        self.nodes.iter().try_for_each(|node| self.check_node(node, chooses_gateway))
     }
 
     /// The content of a node's `node.toml`.
@@ -115,7 +151,7 @@ impl Plan {
         let own = [
             ("node.name", node.name.clone()),
             ("node.listen", bound.with_port(CLUSTER_PORT)),
-            ("node.advertise", node.host.with_port(CLUSTER_PORT)),
+            ("node.advertise", node.address()),
             ("node.http", bound.with_port(HTTPS_PORT)),
             ("node.data_dir", format!("/var/lib/{}", program::name())),
         ];
@@ -126,37 +162,25 @@ impl Plan {
         all
     }
 
-    /// Keeps the settings of the cluster, and returns those of the section `[node]`.
-    fn take_settings(&mut self, given: BTreeMap<String, serde_json::Value>) -> Result<Settings, Failure> {
-        let mut of_nodes = Settings::new();
-        for (key, value) in given {
-            let value = Value::try_from(value).map_err(|error| Failure::usage(format!("`{key}`: {error}")))?;
-            if OWN_KEYS.iter().any(|own| key.starts_with(own)) {
-                return Err(Failure::usage(format!("this command sets `{key}` itself; leave it out")));
-            } else if key.starts_with("node.") {
-                of_nodes.insert(key, value);
-            } else if self.nodes.is_empty() {
-                self.settings.insert(key, value);
-            } else if self.settings.get(&key) != Some(&value) {
-                return Err(Failure::usage(format!(
-                    "the existing nodes have another `{key}`; leave it out, or first change it in {FILE} and in each node.toml"
-                )));
-            }
-        }
-        Ok(of_nodes)
+    fn addresses(&self) -> Vec<String> {
+        self.nodes.iter().map(Node::address).collect()
+    }
+
+    fn index_of(&self, name: &str) -> Result<usize, Failure> {
+        self.nodes.iter().position(|node| node.name == name).ok_or_else(|| {
+            let names: Vec<&str> = self.nodes.iter().map(|node| node.name.as_str()).collect();
+            Failure::usage(format!("{FILE} has no node {name}; name one of {}", names.join(", ")))
+        })
     }
 
     fn add_node(&mut self, node: Node) -> Result<(), Failure> {
-        let Some(old) = self.nodes.iter().find(|old| old.name == node.name || old.host == node.host) else {
+        let Some(old) = self.nodes.iter().find(|old| old.conflicts_with(&node)) else {
             self.nodes.push(node);
             return Ok(());
         };
         let Node { name, host, settings } = old;
         if *name != node.name || *host != node.host {
-            return Err(Failure::usage(format!(
-                "{}={} conflicts with {name}={host}; give each node its own name and its own host",
-                node.name, node.host
-            )));
+            return Err(conflict(&node, old));
         }
         match node.settings.iter().find(|(key, value)| settings.get(*key) != Some(value)) {
             Some((key, _)) => {
@@ -166,7 +190,7 @@ impl Plan {
         }
     }
 
-    fn check(&self, node: &Node) -> Result<(), Failure> {
+    fn check_node(&self, node: &Node, chooses_gateway: bool) -> Result<(), Failure> {
         check_name(&node.name).map_err(Failure::usage)?;
         let flag = |(key, value): (String, Value)| {
             Override::new(
@@ -175,9 +199,10 @@ impl Plan {
                 "--set, --config or DIR/cluster.toml",
             )
         };
-        // The nodes may get this key from their environment. It is then in no file.
-        let gateway_key = crate::cli::config::variables()
-            .filter(|(name, _)| cfg!(feature = "shop") && name == "QUORATE__GATEWAY__API_KEY");
+        // The nodes may get this key from their environment. It is then in no file, and later runs go without it.
+        let variable = "QUORATE__GATEWAY__API_KEY";
+        let key = if chooses_gateway { std::env::var(variable).ok() } else { Some("unknown".to_owned()) };
+        let gateway_key = key.filter(|_| cfg!(feature = "shop")).map(|key| (variable.to_owned(), key)).into_iter();
         let own = Loaded::load(None, gateway_key, self.settings_of(node).into_iter().map(flag))?.config.node;
         for (key, address, port) in [("node.listen", own.listen, CLUSTER_PORT), ("node.http", own.http, HTTPS_PORT)] {
             if !address.ends_with(&format!(":{port}")) {
@@ -189,6 +214,12 @@ impl Plan {
 }
 
 impl Node {
+    /// The address at which the other nodes reach this one.
+    pub fn address(&self) -> String {
+        let edited = self.settings.get("node.advertise").and_then(Value::as_str);
+        edited.map_or_else(|| self.host.with_port(CLUSTER_PORT), str::to_owned)
+    }
+
     pub fn https_address(&self) -> String {
         self.host.with_port(HTTPS_PORT)
     }
@@ -196,57 +227,58 @@ impl Node {
     pub fn url(&self) -> String {
         format!("https://{}", self.https_address())
     }
-}
 
-impl Host {
-    fn with_port(&self, port: u16) -> String {
-        if self.0.contains(':') { format!("[{self}]:{port}") } else { format!("{self}:{port}") }
-    }
-
-    /// A machine often resolves its own name to loopback, so a node with a name listens on all interfaces.
-    fn to_bind(&self) -> Self {
-        if self.0.parse::<IpAddr>().is_ok() || is_loopback(&self.0) { self.clone() } else { Self("0.0.0.0".into()) }
+    fn conflicts_with(&self, other: &Self) -> bool {
+        self.name == other.name || self.host == other.host
     }
 }
 
-impl FromStr for Host {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let bare = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
-        let is_label = |label: &str| {
-            let is_plain = label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
-            is_plain && (1..=63).contains(&label.len()) && label.trim_matches('-') == label
-        };
-        let is_number = text.rsplit('.').next().is_some_and(|last| last.bytes().all(|byte| byte.is_ascii_digit()));
-        match bare.parse::<IpAddr>() {
-            Ok(address) if address.is_unspecified() => Err("write the address at which other machines reach this one"),
-            Ok(address) => Ok(Self(address.to_string())),
-            Err(_) if text.len() <= 253 && !is_number && text.split('.').all(is_label) => Ok(Self(text.to_lowercase())),
-            Err(_) => Err("write a host name or an IP address, without a port"),
+/// Converts the values of `--set` and `--config`.
+pub fn given_settings(given: BTreeMap<String, serde_json::Value>) -> Result<Settings, Failure> {
+    let mut settings = Settings::new();
+    for (key, value) in given {
+        if OWN_KEYS.iter().any(|own| key.starts_with(own)) {
+            return Err(Failure::usage(format!("this command sets `{key}` itself; leave it out")));
         }
+        let value = Value::try_from(value).map_err(|error| Failure::usage(format!("`{key}`: {error}")))?;
+        settings.insert(key, value);
     }
+    Ok(settings)
 }
 
-impl TryFrom<String> for Host {
-    type Error = &'static str;
-
-    fn try_from(text: String) -> Result<Self, Self::Error> {
-        text.parse()
-    }
+/// True for the keys that the plan keeps once for all nodes.
+pub fn is_cluster_key(key: &str) -> bool {
+    !key.starts_with("node.") && !FILE_KEYS.iter().any(|(own, _)| *own == key)
 }
 
-impl fmt::Display for Host {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
+/// True for a setting that would be wrong on another machine.
+pub fn is_address_of_machine(key: &str, value: &Value) -> bool {
+    let address = value.as_str().and_then(|text| text.parse::<SocketAddr>().ok());
+    let is_wildcard = address.is_some_and(|address| address.ip().is_unspecified());
+    key == "node.advertise" || LISTEN_KEYS.contains(&key) && !is_wildcard
+}
+
+/// Parses `NAME`.
+pub fn node_name(text: &str) -> Result<String, String> {
+    check_name(text).map(|()| text.to_owned())
 }
 
 /// Parses `NAME=HOST`.
 pub fn named_host(text: &str) -> Result<(String, Host), String> {
     let (name, host) = text.split_once('=').ok_or("write NAME=HOST, as in n1=10.0.0.1")?;
-    check_name(name)?;
-    Ok((name.to_owned(), host.parse()?))
+    Ok((node_name(name)?, host.parse()?))
+}
+
+fn conflict(node: &Node, other: &Node) -> Failure {
+    let Node { name, host, .. } = node;
+    let mut text = format!(
+        "{name}={host} conflicts with {}={}; give each node its own name and its own host",
+        other.name, other.host
+    );
+    if *name == other.name {
+        text += &format!(", or move an existing node with --move {name}={host}");
+    }
+    Failure::usage(text)
 }
 
 fn check_name(name: &str) -> Result<(), String> {

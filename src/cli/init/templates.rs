@@ -1,30 +1,23 @@
 //! The texts that `quorate init` writes. Those for other programs are the files of `cluster-config`, with the plan's nodes.
 
 use super::plan::{Node, Plan};
+use crate::cli::shell;
 use quorate_telemetry::__private::program;
 use std::{collections::BTreeMap, path::Path};
 
-const SERVICE: &str = include_str!("../../../cluster-config/quorate.service");
 pub const ALERTS: &str = include_str!("../../../cluster-config/alerts.yml");
 const HAPROXY: &str = include_str!("../../../cluster-config/haproxy.cfg");
 const PROMETHEUS: &str = include_str!("../../../cluster-config/docker/prometheus.secure.yml");
 
 pub const BALANCER_PORT: u16 = 8443;
-
-/// The executable, the user and the folders have the program's name.
-pub fn service() -> String {
-    SERVICE.replace("quorate", program::name())
-}
+/// Without this option, HAProxy does not start while one host name has no address.
+pub const OPTIONAL_ADDRESSES: &str = " init-addr last,libc,none";
 
 pub fn node(plan: &Plan, node: &Node) -> String {
     let mut sections = BTreeMap::<String, String>::new();
     for (key, value) in plan.settings_of(node) {
         let (section, leaf) = key.rsplit_once('.').unwrap_or(("", &key));
-        let value = match value.as_array() {
-            Some(items) => format!("[\n{}]", items.iter().map(|item| format!("    {item},\n")).collect::<String>()),
-            None => value.to_string(),
-        };
-        *sections.entry(section.to_owned()).or_default() += &format!("{leaf} = {value}\n");
+        *sections.entry(section.to_owned()).or_default() += &format!("{leaf} = {}\n", toml_value(&value));
     }
     let program = program::name();
     let mut text = format!(
@@ -38,12 +31,20 @@ pub fn node(plan: &Plan, node: &Node) -> String {
     text
 }
 
+/// A list has one line for each item.
+pub fn toml_value(value: &toml::Value) -> String {
+    match value.as_array() {
+        Some(items) => format!("[\n{}]", items.iter().map(|item| format!("    {item},\n")).collect::<String>()),
+        None => value.to_string(),
+    }
+}
+
 pub fn haproxy(plan: &Plan) -> String {
     let for_hosts: Vec<&str> =
         body(HAPROXY).split("\n\n").filter(|part| !part.contains("\nresolvers docker")).collect();
     let adapted = for_hosts
         .join("\n\n")
-        .replace(" resolvers docker init-addr last,libc,none", "")
+        .replace(" resolvers docker", "")
         .replacen("global\n", "global\n    # The certificates are beside this file.\n    default-path config\n", 1)
         .replace("127.0.0.1:8000", &format!(":{BALANCER_PORT}"))
         .replace(r#""${CLIENT_TLS[*]}""#, "ssl crt https.pem")
@@ -93,11 +94,7 @@ pub fn variables(plan: &Plan, admin: &Path) -> String {
 
 /// A path as one word of a shell.
 pub fn quoted(path: &Path) -> String {
-    let text = path.to_string_lossy();
-    if text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/._-".contains(&byte)) {
-        return text.into_owned();
-    }
-    format!("'{}'", text.replace('\'', r"'\''"))
+    shell::quoted(&path.to_string_lossy())
 }
 
 /// A file without the comment at its top.

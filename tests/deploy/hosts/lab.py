@@ -31,6 +31,10 @@ def url(i):
     return f"https://192.0.2.{i}:8080"
 
 
+def contents(lab):
+    return {str(file.relative_to(lab.files)): file.read_text() for file in lab.files.rglob("*") if file.is_file()}
+
+
 class Lab(Servers):
     def __init__(self, folder):
         super().__init__(folder)

@@ -57,6 +57,24 @@ def test_node_returns_although_a_name_server_and_an_address_are_dead(lab):
         server.shutdown()
 
 
+def test_node_haproxy_and_commands_start_while_a_machine_and_its_name_are_gone(lab):
+    lab.init(*(f"--node=n{i}=n{i}.test" for i in (1, 2, 3)), *QUICK)
+    others = "127.0.0.1 localhost\n192.0.2.2 n2.test\n192.0.2.3 n3.test\n"
+    with system_file(lab, "hosts", f"{others}192.0.2.1 n1.test\n"):
+        for i in (1, 2, 3):
+            lab.start_node(i)
+        wait_until("all nodes are ready", lambda: lab.run("ready").returncode == 0, pause=0.3)
+        for i in (1, 2):
+            lab.nodes[i].kill()
+            lab.nodes[i].wait()
+        (lab.folder / "hosts").write_text(others)
+        lab.start_node(2)
+        lab.start("haproxy", "haproxy", "-db", "-f", lab.files / "haproxy/haproxy.cfg")
+        ready = ["ready", "--url", "https://localhost:8443,https://n2.test:8080"]
+        wait_until("n2 and HAProxy serve", lambda: lab.run(*ready).returncode == 0, pause=0.3)
+        assert len(lab.ask("members")["data"]) == 3
+
+
 def test_log_tells_the_life_of_a_node_and_warns_only_of_blocked_udp(lab):
     lab.init(*nodes(1, 2, 3), *QUICK, "--set=transport.dead_after=10s")
     lab.drop(3, "udp dport 7101")

@@ -1,13 +1,11 @@
 """The files of `quorate init`."""
 
+import re
+
 import pytest
 import tomllib
 from harness.processes import output
-from lab import nodes
-
-
-def contents(lab):
-    return {str(file.relative_to(lab.files)): file.read_text() for file in lab.files.rglob("*") if file.is_file()}
+from lab import contents, nodes
 
 
 def test_secrets_are_private_and_no_node_has_the_authority_or_the_admin_token(lab):
@@ -89,3 +87,30 @@ def test_bad_input_changes_nothing(lab, arguments, words):
         assert (refused.returncode, words in refused.stderr) == (2, True), refused.stderr
         assert contents(lab) == before
         lab.init(*nodes(1))
+
+
+def test_first_run_names_the_sandbox_the_missing_backups_and_the_shards(lab):
+    said = lab.run("init", lab.files, *nodes(1, 2, 3, 4)).stdout
+    for words in ("sandbox", "--config FILE", "No backup", "--set backup.to=", "6 shards", "--set cluster.shards="):
+        assert words in said
+    assert lab.init()["notes"] == []
+    chosen = ["gateway.kind=http", "gateway.base_url=http://127.0.0.1:9", "gateway.api_key=k", "backup.to=s3://b/p"]
+    flags = [f"--set={setting}" for setting in [*chosen, "cluster.shards=12"]]
+    (note,) = lab.ask("init", lab.folder / "chosen", *nodes(1), *flags)["notes"]
+    assert "12 shards" in note
+
+
+@pytest.mark.parametrize(
+    ("store", "lines"),
+    [
+        ("s3://shop-backups/quorate", []),
+        ("/mnt/shop/", ["ReadWritePaths=-/mnt/shop"]),
+        ('/mnt/100% "safe"', ['ReadWritePaths="-/mnt/100%% \\"safe\\""']),
+        ("/var/tmp/b", ["ReadWritePaths=-/var/tmp/b", "BindPaths=-/var/tmp/b"]),
+        ("/home/b", ["ReadWritePaths=-/home/b", "ProtectHome=tmpfs", "BindPaths=-/home/b"]),
+    ],
+)
+def test_unit_may_write_only_to_the_folder_of_backups(lab, store, lines):
+    lab.init(*nodes(1), f"--set=backup.to={store}")
+    service = contents(lab)["n1/quorate.service"].split("[Service]")[1].split("[Install]")[0]
+    assert re.findall(r"^(?:\w+Paths=|ProtectHome=tmpfs).*", service, re.MULTILINE) == lines

@@ -1,5 +1,6 @@
 //! The cluster's own certificate authority. It does not access files; the command line does.
 
+use crate::__private::certificates::AUTHORITY_NAME;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, SanType,
@@ -41,7 +42,7 @@ impl Authority {
     pub(super) fn create_until(not_after: SystemTime) -> Result<(Self, Issued), String> {
         let key = KeyPair::generate().map_err(|error| error.to_string())?;
         // The authorities of two clusters must have different names, because a certificate names its issuer.
-        let name = format!("Quorate cluster {:016x}", rand::random::<u64>());
+        let name = format!("{AUTHORITY_NAME} {:016x}", rand::random::<u64>());
         let mut params = params(&name, not_after);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
