@@ -397,21 +397,29 @@ pub(super) struct BackupSource {
 #[derive(Debug, clap::Args)]
 #[command(
     mut_arg("timeout", |timeout| timeout.default_value("5m").help("Maximum time without progress")),
+    mut_arg("from", |from| from.required(false).required_unless_present("accept")),
+    mut_arg("backup", |backup| backup.requires("from")),
+    mut_arg("cluster", |cluster| cluster.requires("from")),
     after_help = "\
   quorate restore monday.qb --url http://10.1.0.1:8080
   quorate restore s3://shop-backups/quorate --backup 2026-12-24T03-00-00Z-1f2e3d4c
   quorate restore s3://shop-backups/quorate --cluster 0c5c1bd0      if the store has the backups of several clusters
+  quorate restore --accept gateway.kind                             after a restore: payments may use this gateway
 Restores into a NEW cluster without data. The number of its shards may differ. Checks the whole backup before it
 sends anything. The cluster serves no requests until the restore is complete. To continue after an
 interruption, repeat the command. Make sure that the old cluster never runs again: both would send the same effects.
-Then it repeats the erasures that the backup lacks, from the record in the store. A file has no such record."
+Then it repeats the erasures that the backup lacks, from the record in the store. A file has no such record.
+It lists the shared settings that differ from the backup's, and the tokens, which are suspended."
 )]
 pub(super) struct Restore {
     #[command(flatten)]
-    pub source: BackupSource,
+    pub source: Option<BackupSource>,
     /// The store with the record of erasures (`backup.to`), if the backup is not in it
-    #[arg(long, value_name = "STORE")]
+    #[arg(long, value_name = "STORE", requires = "from")]
     pub erasures: Option<String>,
+    /// Let the work go on that waits because this setting differs from the backup's; also alone, after the restore
+    #[arg(long, value_name = "KEY")]
+    pub accept: Option<String>,
     #[command(flatten)]
     pub operator: Operator,
 }

@@ -1,7 +1,9 @@
 //! Commands that send requests to a running node.
 
 mod schedules;
+mod upkeep;
 
+pub(super) use self::upkeep::blocked_work;
 pub(super) use super::target::client;
 use super::{
     Failure,
@@ -18,8 +20,8 @@ use serde_json::Value;
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 /// `quorate status`: after its output, fails if a replica is wrong, if a shard lacks a quorum or replicas, if the disk
-/// is full, if a link is cut, if a member's settings differ, if an invariant is broken, if the node is not ready, or if
-/// a replica lags.
+/// is full, if a link is cut, if a member's settings differ, if an invariant is broken, if the node is not ready, if a
+/// replica lags, if work waits after a restore, or if a certificate has expired.
 pub(super) async fn status(args: &Operator) -> Result<(), Failure> {
     let client = client(&args.target).await?;
     let mut answer = status_with_lag(&client).await?;
@@ -70,7 +72,7 @@ pub(super) async fn status(args: &Operator) -> Result<(), Failure> {
                 render_lagging(&answer["lagging_replicas"])
             )));
         }
-        (0, 0) => return Ok(()),
+        (0, 0) => return upkeep::check(&answer),
         (0, missing) => format!("{missing} shards are under-replicated"),
         (stopped, _) => format!("{stopped} shards have no quorum and accept no writes"),
     };
@@ -254,10 +256,18 @@ fn render_status(status: &Value) -> String {
         ("disk", if status["disk_full"] == true { "FULL: no writes" } else { "ok" }.into()),
         ("hold", hold::render_status(&status["hold"])),
         ("move", grow::render_status(&status["growing_to"])),
+        ("last good backup", upkeep::render_backups(status)),
+        ("certificates", upkeep::render_certificates(status)),
     ];
     let warnings = list(&status["warnings"]).iter().map(|warning| ("warning", text(warning)));
     let settings = render_settings(&status["differing_settings"]).into_iter().map(|line| ("OTHER SETTINGS", line));
-    rows.into_iter().chain(settings).chain(warnings).map(|(label, value)| format!("{label:<18}{value}\n")).collect()
+    let unaccepted = upkeep::render_unaccepted(status).map(|line| ("NOT AS IN BACKUP", line));
+    rows.into_iter()
+        .chain(settings)
+        .chain(unaccepted)
+        .chain(warnings)
+        .map(|(label, value)| format!("{label:<18}{value}\n"))
+        .collect()
 }
 
 /// One line for each member whose settings differ: `gateway.api_key, gateway.kind on n4`.

@@ -19,6 +19,7 @@ mod resources;
 mod support;
 mod tokens;
 mod traces;
+mod upkeep;
 mod verify;
 
 use support::{audit, certified, exposition, harness, https, marks, shop};

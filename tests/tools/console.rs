@@ -3,6 +3,7 @@
 mod orders;
 mod runs;
 mod stock;
+mod upkeep;
 mod work;
 
 use crate::{

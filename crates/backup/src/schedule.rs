@@ -5,7 +5,6 @@ use quorate_runtime::{
     __private::SharedSettings,
     cluster::{Cluster, backup::Lineage},
 };
-use quorate_telemetry::names;
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::MissedTickBehavior;
@@ -60,6 +59,7 @@ impl Options {
 
 /// Takes backups while this node owns the first shard, until it is dropped.
 pub async fn run(cluster: Cluster, store: Store, options: Options) {
+    cluster.set_backup_interval(options.every);
     let mut tick = tokio::time::interval(options.every.clamp(LOOK_EVERY_MIN, LOOK_EVERY));
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -67,7 +67,9 @@ pub async fn run(cluster: Cluster, store: Store, options: Options) {
         if !owns_first_shard(&cluster) || cluster.check_settings(&KEYS).is_err() {
             continue;
         }
-        if let Err(error) = take_if_due(&cluster, &store, &options).await {
+        let error = take_if_due(&cluster, &store, &options).await.err().map(|error| error.to_string());
+        cluster.report_schedule(error.as_deref()).await;
+        if let Some(error) = error {
             tracing::warn!(%error, "a scheduled backup failed; trying again soon");
         }
     }
@@ -85,15 +87,16 @@ async fn take_if_due(cluster: &Cluster, store: &Store, options: &Options) -> Res
     let latest =
         store.latest_of(&lineage).await?.filter(|entry| !entry.lineage.as_ref().is_some_and(is_before_restore));
     if let Some(Entry { stored: latest, .. }) = latest {
-        let seconds = latest.taken_at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
+        let taken_at = latest.taken_at.duration_since(UNIX_EPOCH).unwrap_or_default();
         // Another node may have taken it.
-        metrics::gauge!(names::BACKUP_LAST_SUCCESS).set(seconds);
+        cluster.report_backup(u64::try_from(taken_at.as_millis()).unwrap_or(u64::MAX)).await;
         if SystemTime::now().duration_since(latest.taken_at).unwrap_or_default() < options.every {
             return Ok(());
         }
     }
     let backup = cluster.backup().await.map_err(|error| Error::Unreadable(error.to_string()))?;
-    let added = store.add(backup.into_stream()).await?;
+    let added = store.add(backup.unreported().into_stream()).await?;
+    cluster.report_backup(added.contents.header.taken_at_ms).await;
     tracing::info!(
         name = added.name,
         bytes = added.contents.bytes,

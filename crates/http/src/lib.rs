@@ -189,6 +189,7 @@ impl Interface {
         quorate_telemetry::metrics();
         let has_feed = self.has_feed();
         let Self { cluster, options, config, app, body_memory, shares_access, scoped_routes } = self;
+        server::watch_certificate(&cluster, &options.tls);
         let mut guard = Guard::of(&options.tokens);
         if let Some(routes) = scoped_routes {
             guard = guard.map(|guard| guard.with_stored(cluster.known_tokens(), routes));

@@ -49,8 +49,15 @@ pub use config::Config;
 pub mod __private {
     pub use crate::{
         admission::{as_one_request, begin_long_wait},
-        catalog::{KnownTokens, SharedSettings, StoredToken, TokenChange, TokenEntry, TokenRefusal},
-        cluster::lists::Searched,
+        catalog::{
+            BackupFailure, CertificateKind, KnownTokens, SettingDifference, SharedSettings, StoredToken, TokenChange,
+            TokenEntry, TokenRefusal,
+        },
+        cluster::{
+            lists::Searched,
+            own_runtime::multi_threaded,
+            upkeep::{BackupStatus, CertificateStatus, UpkeepStatus},
+        },
         config::{added::AddedKeys, sections::warn_of_loopback},
         features::{Feature, NotUpgraded},
         owner::{

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! backup    node ─▶ check section by section ─▶ FILE.part, synced ─▶ FILE, or a store (`quorate_backup`)
-//! restore   FILE or store ─▶ check everything ─▶ send it from the beginning ─▶ node ─▶ repeat erasures
+//! restore   FILE or store ─▶ check everything ─▶ send it from the beginning ─▶ node ─▶ repeat erasures ─▶ review
 //! ```
 //!
 //! Invariants: FILE is always a complete backup; nothing of a damaged backup is sent.
@@ -10,6 +10,7 @@
 mod choice;
 mod erasures;
 mod part;
+mod review;
 mod salvage;
 mod source;
 
@@ -108,15 +109,35 @@ async fn verify(source: &BackupSource, json: bool) -> Result<(), Failure> {
     output::answer(&first.to_string())
 }
 
-/// `quorate restore FILE|STORE`
+/// `quorate restore FILE|STORE`, `quorate restore --accept KEY`
 pub(super) async fn restore(args: &args::Restore) -> Result<(), Failure> {
-    let (summary, mut answer) = put_back(args).await?;
+    let (summary, mut answer) = match (&args.source, &args.accept) {
+        (Some(source), _) => put_back(args, source).await?,
+        (None, Some(key)) => return accept_setting(&args.operator, key).await,
+        // clap has refused this.
+        (None, None) => return Ok(()),
+    };
     if args.operator.json {
         if let Some(answer) = answer.as_object_mut() {
             answer.insert("format".into(), summary.contents.header.state_format.into());
         }
+        review::warn_of_blocked_work(&answer);
         return output::answer(&answer.to_string());
     }
+    print_restored(&summary, &answer)?;
+    review::print(&answer);
+    Ok(())
+}
+
+async fn accept_setting(operator: &args::Operator, key: &str) -> Result<(), Failure> {
+    let answer = review::accept_setting(&client(&operator.target).await?, key).await?;
+    if operator.json {
+        return output::answer(&answer.to_string());
+    }
+    output::answer(&format!("this cluster's `{key}` is accepted: no work waits for it"))
+}
+
+fn print_restored(summary: &Summary, answer: &Value) -> Result<(), Failure> {
     let repeated = answer["erasures"].as_u64();
     if let Some(count @ 1..) = repeated {
         output::note(&format!("repeated the erasures that the backup lacked: {count}"));
@@ -243,17 +264,34 @@ fn interrupted(bytes: u64) -> Failure {
     ))
 }
 
-/// Returns a summary of the backup, and the answer of the node. If there is a record of erasures, the answer gets the
-/// number of those that were repeated.
-async fn put_back(args: &args::Restore) -> Result<(Summary, Value), Failure> {
+/// Returns a summary of the backup, and the answer of the node. The answer gets the suspended tokens. If there is a
+/// record of erasures, it also gets the number of those that were repeated.
+async fn put_back(args: &args::Restore, source: &BackupSource) -> Result<(Summary, Value), Failure> {
     let client = client(&args.operator.target).await?;
-    let source = Source::choose(&args.source, !args.operator.json).await?;
+    let source = Source::choose(source, !args.operator.json).await?;
     let summary = check(&source).await?;
     let erased = erasures::read(&source, args.erasures.as_deref(), &summary.contents.header).await?;
     let mut answer = send(&client, &source).await?;
-    if let (Some(erased), Some(answer)) = (erased, answer.as_object_mut()) {
-        let repeated = erasures::repeat(&client, &erased, args.operator.target.timeout).await?;
-        answer.insert("erasures".into(), repeated.into());
+    if !answer.is_object() {
+        return Ok((summary, answer));
+    }
+    if let Some(suspended) = review::suspended_tokens(&client).await {
+        answer["suspended_tokens"] = suspended.into();
+    }
+    if let Some(erased) = erased {
+        match erasures::repeat(&client, &erased, args.operator.target.timeout).await {
+            Ok(repeated) => answer["erasures"] = repeated.into(),
+            Err(failure) => {
+                // The data is restored, so the operator needs the review in any case.
+                if !args.operator.json {
+                    review::print(&answer);
+                }
+                return Err(failure);
+            }
+        }
+    }
+    if let Some(key) = &args.accept {
+        review::accept_in(&mut answer, &client, key).await?;
     }
     Ok((summary, answer))
 }

@@ -108,7 +108,7 @@ async fn restore_to(url: &str, file: &Path) -> Result<(Summary, Value), Failure>
     let Command::Restore(args) = parse(&["restore", "--url", url, file.to_str().expect("text")]) else {
         panic!("another command")
     };
-    put_back(&args).await
+    put_back(&args, args.source.as_ref().expect("a file")).await
 }
 
 fn dir() -> TempDir {

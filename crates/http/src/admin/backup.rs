@@ -17,14 +17,17 @@ use crate::{
 use axum::{
     Json,
     body::{Body, BodyDataStream, Bytes},
-    extract::{Request, State},
+    extract::{Path, Request, State},
     http::{HeaderMap, HeaderName, HeaderValue, Uri, header},
     response::{IntoResponse, Response},
 };
 use futures::{Stream, StreamExt, stream};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
-use quorate_runtime::cluster::backup::{BackupId, BrokenOff, RestoreError, RestoredBackup, SECTION_BYTES_MAX};
+use quorate_runtime::{
+    __private::SettingDifference,
+    cluster::backup::{BackupId, BrokenOff, RestoreError, RestoredBackup, SECTION_BYTES_MAX},
+};
 use serde::Serialize;
 use std::time::Duration;
 use utoipa::ToSchema;
@@ -34,7 +37,7 @@ const MEDIA_TYPE: &str = "application/octet-stream";
 const ERROR_TRAILER: &str = "quorate-backup-error";
 
 pub fn routes() -> Routes {
-    routes![backup, restore]
+    routes![backup, restore, accept_difference]
 }
 
 /// Take a backup of the whole cluster.
@@ -122,14 +125,46 @@ pub async fn restore(
             return Err(full);
         }
     };
-    match api.cluster.restore(body.parts().boxed()).await {
-        Ok(restored) => Ok(Json(restored.into())),
+    match api.cluster.restore_and_compare(body.parts().boxed()).await {
+        Ok((restored, differences)) => Ok(Json(RestoredView {
+            differing_settings: differences.map(|all| all.into_iter().map(Difference::from).collect()),
+            notices: api.cluster.notices().iter().map(ToString::to_string).collect(),
+            ..restored.into()
+        })),
         Err(error) => {
             let problem = if body.is_silent { body.too_slow() } else { error.into() };
             discard(body.body);
             Err(problem)
         }
     }
+}
+
+/// Accept that a setting differs from the restored backup's.
+///
+/// After a restore into a cluster with another `gateway.kind`, payments wait until the nodes have the old value, or
+/// until this request. Repeating it changes nothing. A setting for which no work can wait gets 404.
+#[utoipa::path(
+    delete, operation_id = "accept_restore_difference", path = "/admin/v1/restore/differences/{key}", tag = "administration",
+    params(("key" = String, Path, description = "The key of the setting", example = "gateway.kind")),
+    responses((status = 200, description = "No work waits for this setting", body = AcceptedSetting))
+)]
+pub async fn accept_difference(
+    State(api): State<Api>,
+    Path(key): Path<String>,
+    uri: Uri,
+    conditions: Conditions,
+) -> Result<Json<AcceptedSetting>, Problem> {
+    Params::none(&uri)?;
+    conditions.refuse_version("a setting has no version")?;
+    if !api.cluster.shared_settings().is_pinned(&key) {
+        let key: String = key.chars().take(64).collect();
+        return Err(Problem::new(
+            Code::NotFound,
+            format!("`{key}` is no setting for which work waits after a restore"),
+        ));
+    }
+    api.cluster.accept_setting(&key).await?;
+    Ok(Json(AcceptedSetting { key, accepted: true }))
 }
 
 fn is_binary(headers: &HeaderMap) -> Result<(), Problem> {
@@ -195,12 +230,53 @@ pub struct RestoredView {
     bytes: u64,
     /// True if the backup had been restored before, and this request did nothing.
     was_before: bool,
+    /// The shared settings that differ from those of the backup. No value if the backup has no record of them.
+    differing_settings: Option<Vec<Difference>>,
+    /// Facts about this node's settings that nobody may overlook, such as a gateway that moves no money.
+    notices: Vec<String>,
+}
+
+/// A shared setting in which the cluster differs from the backup that it was restored from.
+#[derive(Serialize, ToSchema)]
+#[schema(as = RestoreDifference)]
+pub struct Difference {
+    #[schema(example = "gateway.kind")]
+    key: String,
+    /// The rest of a sentence that begins with the key, for people. It never has the value of a secret.
+    #[schema(example = "is `sandbox`, but was `stripe` in the backup's cluster")]
+    detail: String,
+    /// The work that waits until the nodes have the backup's value, or until an operator accepts the difference.
+    #[schema(example = "payments")]
+    blocks: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+pub struct AcceptedSetting {
+    #[schema(example = "gateway.kind")]
+    key: String,
+    accepted: bool,
+}
+
+impl From<SettingDifference> for Difference {
+    fn from(SettingDifference { key, detail, blocks }: SettingDifference) -> Self {
+        Self { key, detail, blocks: blocks.map(str::to_owned) }
+    }
 }
 
 impl From<RestoredBackup> for RestoredView {
     fn from(restored: RestoredBackup) -> Self {
         let RestoredBackup { backup, cluster, taken_at_ms, shards, pairs, bytes, was_before } = restored;
-        Self { backup, cluster: cluster.to_string(), taken_at: rfc3339(taken_at_ms), shards, pairs, bytes, was_before }
+        Self {
+            backup,
+            cluster: cluster.to_string(),
+            taken_at: rfc3339(taken_at_ms),
+            shards,
+            pairs,
+            bytes,
+            was_before,
+            differing_settings: None,
+            notices: Vec::new(),
+        }
     }
 }
 

@@ -1,6 +1,10 @@
 //! Routes for operators: the state of this node and its cluster.
 
-use super::hold::SeenHold;
+use super::{
+    backup::Difference,
+    hold::SeenHold,
+    upkeep::{BackupOutcomes, MemberCertificate, certificate_warnings},
+};
 use crate::{
     api::{
         Api,
@@ -53,6 +57,12 @@ pub struct StatusWithLinks {
     notices: Vec<String>,
     /// The settings in which members differ from the cluster.
     differing_settings: Vec<DifferingSetting>,
+    /// The settings that differ from those of the restored backup, and for which work waits.
+    unaccepted_settings: Vec<Difference>,
+    /// The certificates of all members. During a rolling upgrade, only those of this node.
+    certificates: Vec<MemberCertificate>,
+    /// No value during a rolling upgrade.
+    backups: Option<BackupOutcomes>,
     /// With `?lag=true`: the replicas that lag, on all nodes that this node reaches.
     #[serde(skip_serializing_if = "Option::is_none")]
     lagging_replicas: Option<Vec<LaggingReplica>>,
@@ -82,7 +92,7 @@ pub struct DifferingSetting {
 /// Read the status of this node.
 #[utoipa::path(
     get, operation_id = "read_status", path = "/admin/v1/status", tag = "administration",
-    params(("lag" = Option<bool>, Query, description = "Also find the replicas that lag, which can take a few seconds")),
+    params(("lag" = Option<bool>, Query, description = "Also find the replicas that lag, and read the latest outcomes of backups, which can take a few seconds")),
     responses((status = 200, description = "This node", body = StatusWithLinks))
 )]
 pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithLinks>, Problem> {
@@ -90,7 +100,15 @@ pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithL
     let wants_lag = params.flag("lag")?;
     params.finish()?;
     let cluster = &api.cluster;
-    let lagging_replicas = if wants_lag { Some(lagging_replicas(cluster).await) } else { None };
+    let (lagging_replicas, upkeep) = if wants_lag {
+        let (lagging, upkeep) = tokio::join!(lagging_replicas(cluster), cluster.latest_upkeep());
+        (Some(lagging), upkeep)
+    } else {
+        (None, cluster.upkeep())
+    };
+    let now_ms = cluster.now_ms();
+    let certificates: Vec<_> = upkeep.certificates.iter().map(|one| MemberCertificate::of(one, now_ms)).collect();
+    let backups = upkeep.backups.map(|backups| BackupOutcomes::of(backups, now_ms));
     let hold = cluster.hold_status().await.map(SeenHold::from);
     let nodes = cluster.members().iter().filter(|member| !member.leaving).count();
     let growing_to = cluster.growing_to();
@@ -99,6 +117,8 @@ pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithL
     warnings.extend(cluster.disk_warning());
     warnings.extend(cluster.restore_warning());
     warnings.extend(too_many_nodes(nodes, &cluster.shards()).filter(|_| growing_to.is_none()));
+    warnings.extend(certificate_warnings(&certificates));
+    warnings.extend(backups.as_ref().and_then(BackupOutcomes::warning));
     let notices = cluster.notices().iter().map(ToString::to_string).collect();
     let differences = cluster.setting_differences().into_iter();
     let differing_settings = differences.map(|(node, key)| DifferingSetting { node, key }).collect();
@@ -110,6 +130,9 @@ pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithL
         warnings,
         notices,
         differing_settings,
+        unaccepted_settings: upkeep.unaccepted_settings.into_iter().map(Difference::from).collect(),
+        certificates,
+        backups,
         lagging_replicas,
     }))
 }

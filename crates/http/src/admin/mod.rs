@@ -13,6 +13,7 @@ pub mod probes;
 mod readiness;
 mod replicas;
 mod tokens;
+mod upkeep;
 
 pub use readiness::Readiness;
 

@@ -287,6 +287,8 @@ fn presented(headers: &HeaderMap) -> Result<&[u8], Refusal> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use axum::http::HeaderValue;
+    use serde_json::json;
     use std::time::Duration;
 
     const READER: &str = "a-token-that-may-read";

@@ -2,7 +2,7 @@
 
 /* global addPage, ask, attempt, button, call, card, change, count, draw, frame, h, link, nodes, notify, of, patch, problem */
 /* global refresh, table, time, words */
-/* exported addConcern, attention, countCases, isUp, LIST_MAX, oldest, openLink, retry */
+/* exported addConcern, attention, CERTIFICATES, countCases, isUp, LIST_MAX, oldest, openLink, quoted, retry */
 
 const LIST_MAX = 100;
 const COUNT_MS = 15_000;
@@ -66,7 +66,7 @@ async function countCases() {
 async function clusterCases() {
   const [node, members, violations, replicas] = await Promise.all([
     call("GET /admin/v1/status"), call("GET /admin/v1/members"), call("GET /admin/v1/violations"), call("GET /admin/v1/replicas")]);
-  patch(of("notices"), nodes((node.notices ?? []).map((notice) => h("p", { class: "notice warn" }, notice.replace(/`(.*?)`/g, "“$1”")))));
+  patch(of("notices"), nodes((node.notices ?? []).map((notice) => h("p", { class: "notice warn" }, quoted(notice)))));
   const since = (ms) => new Date(Date.now() - ms).toISOString();
   const shard = (lack, why) => ({ key: `${why} ${lack.shard}`, what: `Shard ${lack.shard}`, why, since: since(lack.for_ms), actions: openLink("cluster") });
   const isRelayed = (member) => node.cut_links.some((cut) => cut.between.includes(member.name));
@@ -74,6 +74,10 @@ async function clusterCases() {
     why: "It refuses writes, and runs no timers or jobs. End the hold with “quorate hold --off”." });
   return [
     ...(node.hold ? [held(node.hold)] : []),
+    ...(node.unaccepted_settings ?? []).map(({ key, detail, blocks }) => ({ key: `restored ${key}`, what: `${words(blocks)} wait`, since: null, actions: [],
+      why: `The setting ${key} ${quoted(detail)}. Give all nodes the old value, or keep the new one with “quorate restore --accept ${key}”.` })),
+    ...backupCases(node.backups),
+    ...certificateCases(node.certificates ?? []),
     ...(node.differing_settings ?? []).map((setting) => ({ key: `setting ${setting.node} ${setting.key}`, what: `Node ${setting.node}`,
       why: `Its setting ${setting.key} differs from the cluster’s, so it serves nothing that depends on it.`, since: null, actions: openLink("cluster") })),
     ...node.cut_links.map(({ between, via }) => ({
@@ -88,6 +92,30 @@ async function clusterCases() {
       key: `${found.invariant} ${found.shard} ${found.found_at}`, what: `Broken invariant ${found.invariant} in shard ${found.shard}`,
       why: found.detail, since: found.found_at, actions: [] })),
   ];
+}
+
+const quoted = (text) => text.replace(/`(.*?)`/g, "“$1”");
+
+function backupCases(backups) {
+  const found = (what, why, since) => [{ key: "backups", what, why, since, actions: openLink("cluster") }];
+  if (backups?.failure) return found("Scheduled backups fail", `On ${backups.failure.node}: ${quoted(backups.failure.error)}`, backups.failure.since);
+  if (!backups?.overdue) return [];
+  return found("A scheduled backup is overdue", "No backup was completed in time. Read the log of the node that owns shard 0.", backups.last_good_at);
+}
+
+const CERTIFICATES = { links: "Certificate for links", authority: "Certificate of the authority", https: "Certificate for HTTPS" };
+
+/** One case for all nodes with the same kind of certificate: they usually end together. */
+function certificateCases(certificates) {
+  const ending = certificates.filter((certificate) => certificate.state !== "valid");
+  return [...new Set(ending.map((certificate) => certificate.kind))].map((kind) => {
+    const all = ending.filter((certificate) => certificate.kind === kind);
+    const verb = all.some((certificate) => certificate.state === "expired") ? "expired" : "ends";
+    const end = new Date(oldest(all.map((certificate) => certificate.not_after))).toLocaleString([], { dateStyle: "medium", timeStyle: "short" });
+    const fix = kind === "authority" ? "Change to a new certificate authority." : "Renew it, for example with “quorate init DIR --renew”.";
+    return { key: `certificate ${kind}`, what: [CERTIFICATES[kind], h("small", {}, all.map((certificate) => certificate.node).join(", "))],
+      why: `It ${verb} on ${end}. ${fix}`, since: null, actions: openLink("cluster") };
+  });
 }
 
 const isWrong = (replica) => replica.state !== "sound";

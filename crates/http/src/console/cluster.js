@@ -1,7 +1,7 @@
 // For operators: traffic, where the shards are, and the jobs that wait.
 
-/* global addPage, attempt, badge, call, card, CATALOG, chartedNodes, charts, count, duration, empty, facts, h, isUp, isWrong, LIST_MAX, parse */
-/* global problem, readClusterEvents, showChart, table, time, words */
+/* global addPage, attempt, badge, call, card, CATALOG, CERTIFICATES, chartedNodes, charts, count, duration, empty, facts, h, isUp, isWrong */
+/* global LIST_MAX, parse, problem, quoted, readClusterEvents, showChart, table, time, words */
 
 const NEWS_MAX = 10;
 const TOGETHER_MS = 2000;
@@ -26,12 +26,13 @@ addPage({
       : wrong.some((replica) => replica.state === "disputed") ? badge("Replicas differ", "bad")
       : wrong.length > 0 ? badge(`${count(wrong.length, "replica")} barred`, "warn")
       : node.differing_settings?.length > 0 ? badge("Settings differ", "bad")
+      : node.unaccepted_settings?.length > 0 ? badge(`${words(node.unaccepted_settings[0].blocks)} wait after the restore`, "bad")
       : node.hold ? badge("Held: no writes", "warn")
       : down > 0 ? badge(`${count(down, "node")} down, all shards served`, "warn")
       : node.growing_to ? badge(`Growing to ${node.growing_to} shards`, "accent") : badge("All nodes up", "good") };
   },
   show: ({ node, growth, members, shards, wrong, news }) => [
-    ...node.warnings.map((warning) => card("Warning", h("p", {}, warning))),
+    node.warnings.length > 0 && card("Warnings", h("div", { class: "stack tight" }, node.warnings.map((warning) => h("p", { class: "notice warn" }, quoted(warning))))),
     showSettings(node.differing_settings ?? []),
     showGrowth(node, growth),
     h("div", { class: "charts", "data-key": "charts" }, charts.filter((chart) => !chart.page).map(showChart)),
@@ -48,9 +49,25 @@ addPage({
         ["Missing replicas", node.shards_under_replicated.length, node.shards_under_replicated.length > 0 ? "bad" : ""],
         ["Version", node.version],
       ]), h("p", { class: "quiet" }, `The charts show the requests that ${chartedNodes().join(", ") || "this node"} answered.`))),
+    h("div", { class: "columns", "data-key": "upkeep" }, showCertificates(node.certificates ?? []), showBackups(node.backups)),
     h("details", { class: "card", "data-key": "shards" }, h("summary", {}, "All shards"), showShards(members, shards)),
   ],
 });
+
+function showBackups(backups) {
+  if (!backups) return card("Backups", empty("They are shown when all nodes run this release."));
+  const [schedule, tone] = backups.failure ? ["Failing", "bad"] : backups.overdue ? ["Overdue", "bad"] : backups.scheduled ? ["On", "good"] : ["None", "warn"];
+  return card("Backups", facts([["Last good backup", backups.last_good_at ? time(backups.last_good_at) : "None"], ["Schedule", schedule, tone]]));
+}
+
+/** The first end of each kind, among all nodes. */
+function showCertificates(certificates) {
+  const byEnd = certificates.toSorted((a, b) => a.not_after.localeCompare(b.not_after));
+  const first = Object.keys(CERTIFICATES).map((kind) => byEnd.find((certificate) => certificate.kind === kind)).filter(Boolean);
+  const row = ({ kind, not_after: end, state }) => [CERTIFICATES[kind],
+    `${state === "expired" ? "Expired" : "Ends"} on ${new Date(end).toLocaleDateString([], { dateStyle: "medium" })}`, { expired: "bad", ends_soon: "warn" }[state]];
+  return card("Certificates", first.length === 0 ? empty("The nodes use no certificates.") : facts(first.map(row)));
+}
 
 const replicasOf = (shard) => [...new Set([...shard.replicas, ...shard.voters])];
 

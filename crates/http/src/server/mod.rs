@@ -9,3 +9,4 @@ mod tls;
 mod upgraded;
 
 pub use listener::serve;
+pub(crate) use tls::watch_certificate;

@@ -5,6 +5,7 @@ use quorate_net::files::{
     Reloaded,
     pem::{ExpiryReport, Leaf, PemFile, now},
 };
+use quorate_runtime::{__private::CertificateKind, Cluster};
 use std::{io, sync::Arc};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{
@@ -55,6 +56,14 @@ impl Tls {
         let is_http2 = stream.get_ref().1.alpn_protocol() == Some(HTTP2);
         Ok((stream, is_http2))
     }
+}
+
+/// Adds the certificate of the HTTP port to the status of the cluster.
+pub(crate) fn watch_certificate(cluster: &Cluster, options: &Options) {
+    let Some(path) = options.certificate_file.clone() else { return };
+    let options = options.clone();
+    let is_usable = Box::new(move || Tls::open(&options).is_ok());
+    cluster.watch_certificate(CertificateKind::Https, PemFile { key: CERTIFICATE, path }, is_usable);
 }
 
 fn load(certificate: &PemFile, key: &PemFile) -> Result<Loaded, String> {

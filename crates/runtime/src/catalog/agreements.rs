@@ -40,6 +40,11 @@ impl Agreements {
         self.by_key.get(key)?.value.as_ref()
     }
 
+    /// The cluster's value of each setting that has one.
+    pub fn values(&self) -> impl Iterator<Item = (&str, &Fingerprints)> {
+        self.by_key.iter().filter_map(|(key, agreement)| Some((key.as_str(), agreement.value.as_ref()?)))
+    }
+
     /// True if this is the member's last declaration.
     pub fn has(&self, member: NodeId, declaration: &Declaration) -> bool {
         let known = self.by_key.iter().filter_map(|(key, agreement)| Some((key, agreement.value_of(member)?)));

@@ -14,7 +14,9 @@ use super::{
     Incarnation, Layouts, Member, Move, MoveStep, Placement, Start,
     agreements::{Agreements, Declaration},
     plan,
+    restored_settings::{RestoredChange, ShortFingerprints},
     tokens::{TokenChange, TokenRefusal, Tokens},
+    upkeep::{Report, Upkeep},
 };
 use quorate_entity::{ClusterId, Codec, Context, Decision, Entity, GroupId, InstanceId, NodeId, codec::Tail};
 use serde::{Deserialize, Serialize};
@@ -76,6 +78,12 @@ pub struct Later {
     /// The protocol version that every member speaks. Needs format 6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protocol: Option<u16>,
+    /// The restored backup's value of each pinned setting that the cluster does not have. Needs format 6.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unaccepted: ShortFingerprints,
+    /// Needs format 6.
+    #[serde(default, skip_serializing_if = "Upkeep::is_empty")]
+    pub upkeep: Arc<Upkeep>,
 }
 
 impl Catalog {
@@ -84,6 +92,7 @@ impl Catalog {
         if let Some(serde_json::Value::Object(later)) = state.get_mut("layouts") {
             later.remove("settings");
             later.remove("tokens");
+            later.remove("unaccepted");
         }
     }
 }
@@ -126,6 +135,10 @@ pub enum Command {
     ChangeTokens(TokenChange),
     /// These members speak this version. It is ignored if the cluster has further members. Needs protocol 6.
     RaiseProtocol { protocol: u16, members: BTreeSet<NodeId> },
+    /// Needs protocol 6.
+    ChangeRestored(RestoredChange),
+    /// Needs protocol 6.
+    Report(Report),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -169,6 +182,8 @@ pub enum Event {
     },
     TokensChanged(TokenChange),
     ProtocolRaised(u16),
+    RestoredChanged(RestoredChange),
+    Reported(Report),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -261,6 +276,8 @@ impl Entity for Catalog {
             Command::StepMove { layout, step } => moves::step(state, layout, step),
             Command::Declare { node, declaration } => declare(state, node, declaration),
             Command::RaiseProtocol { protocol, members } => raise_protocol(state, protocol, &members),
+            Command::ChangeRestored(change) => change_restored(state, change),
+            Command::Report(report) => record(state, report),
             Command::ChangeTokens(change) => match state.later.tokens.check(&change) {
                 Ok(true) => Decision::accept(vec![Event::TokensChanged(change)], Reply::Done),
                 Ok(false) => Decision::accept(Vec::new(), Reply::Done),
@@ -306,7 +323,10 @@ impl Entity for Catalog {
             Event::Declared { node, declaration } => {
                 let members = state.members.keys().copied().collect();
                 Arc::make_mut(&mut state.later.settings).declare(*node, declaration, &members);
+                state.later.forget_equal_settings();
             }
+            Event::RestoredChanged(change) => state.later.change_restored(change),
+            Event::Reported(report) => Arc::make_mut(&mut state.later.upkeep).apply(report),
             Event::TokensChanged(change) => state.later.tokens.apply(change),
             Event::ProtocolRaised(protocol) => state.later.protocol = Some(*protocol),
             Event::Left { node } => state.strike_off(*node),
@@ -346,6 +366,8 @@ impl State {
         self.incarnations.remove(&node);
         let members = self.members.keys().copied().collect();
         Arc::make_mut(&mut self.later.settings).remove(node, &members);
+        self.later.forget_equal_settings();
+        Arc::make_mut(&mut self.later.upkeep).certificates.remove(&node);
         self.moving.retain(|_, nodes| {
             nodes.remove(&node);
             !nodes.is_empty()
@@ -486,6 +508,23 @@ fn declare(state: &State, node: NodeId, declaration: Declaration) -> Decision<Ca
         return Decision::accept(Vec::new(), Reply::Done);
     }
     Decision::accept(vec![Event::Declared { node, declaration }], Reply::Done)
+}
+
+fn change_restored(state: &State, change: RestoredChange) -> Decision<Catalog> {
+    let mut after = state.later.clone();
+    after.change_restored(&change);
+    if after == state.later {
+        return Decision::accept(Vec::new(), Reply::Done);
+    }
+    Decision::accept(vec![Event::RestoredChanged(change)], Reply::Done)
+}
+
+fn record(state: &State, report: Report) -> Decision<Catalog> {
+    let is_of_former_member = matches!(&report, Report::Certificates(node, _) if !state.members.contains_key(node));
+    if is_of_former_member || !state.later.upkeep.is_changed_by(&report) {
+        return Decision::accept(Vec::new(), Reply::Done);
+    }
+    Decision::accept(vec![Event::Reported(report)], Reply::Done)
 }
 
 fn raise_protocol(state: &State, protocol: u16, members: &BTreeSet<NodeId>) -> Decision<Catalog> {

@@ -1,14 +1,19 @@
 //! [`SharedSettings`]: a node's own values of the settings that must be equal on all nodes.
 //!
 //! SETTINGS-AGREE: a node does nothing that depends on a setting in which it differs from its cluster.
+//!
+//! A *pinned* setting must also equal that of the backup from which the cluster was restored. Otherwise no node does
+//! anything that depends on it, until an operator accepts the difference.
 
 use super::{
     View,
     agreements::{Agreements, Declaration, Fingerprints},
+    restored_settings::{ShortFingerprint, ShortFingerprints, shorten},
 };
 use parking_lot::RwLock;
 use quorate_entity::NodeId;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::sync::Notify;
 
 /// The catalog stores fingerprints, so this never changes.
 const CONTEXT: &str = "quorate setting fingerprint 1";
@@ -19,6 +24,17 @@ const HTTP_SECTION: &str = "http.";
 #[derive(Clone, Default)]
 pub struct SharedSettings(Arc<RwLock<Inner>>);
 
+/// A setting in which a cluster differs from the cluster of a backup.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SettingDifference {
+    /// The key of the setting.
+    pub key: String,
+    /// The rest of a sentence that begins with the key. It names the values only if the setting is pinned.
+    pub detail: String,
+    /// For a pinned setting: the work that waits, such as `payments`.
+    pub blocks: Option<&'static str>,
+}
+
 #[derive(Default)]
 struct Inner {
     sources: BTreeMap<&'static str, Box<dyn Fn() -> Fingerprints + Send + Sync>>,
@@ -28,6 +44,27 @@ struct Inner {
     version: u64,
     agreements: Arc<Agreements>,
     differing: Vec<&'static str>,
+    pinned: BTreeMap<&'static str, Pinned>,
+    /// The pinned settings that differ from those of the restored backup.
+    unaccepted: Vec<&'static str>,
+    restore_check: RestoreCheck,
+    check_wanted: Arc<Notify>,
+}
+
+struct Pinned {
+    values: &'static [&'static str],
+    blocks: &'static str,
+}
+
+/// A restore stores its differences in the catalog before it opens a shard, but this node's copy of the catalog may be
+/// older. So the first job that depends on a pinned setting waits until the node has read the catalog. One read is
+/// enough, because a cluster with a job has data, and cannot be restored again.
+#[derive(Default, PartialEq, Eq)]
+enum RestoreCheck {
+    #[default]
+    NotWanted,
+    Wanted,
+    Done,
 }
 
 impl SharedSettings {
@@ -58,9 +95,19 @@ impl SharedSettings {
         self.0.write().jobs.insert(handler, keys);
     }
 
-    /// The first of these settings in which this node differs from its cluster.
+    /// Pins a setting. `values` are all that it can have, and `blocks` names the work that depends on it.
+    pub fn pin(&self, key: &'static str, values: &'static [&'static str], blocks: &'static str) {
+        self.0.write().pinned.insert(key, Pinned { values, blocks });
+    }
+
+    /// True if the setting is pinned.
+    pub fn is_pinned(&self, key: &str) -> bool {
+        self.0.read().pinned.contains_key(key)
+    }
+
+    /// The first of these settings in which this node differs from its cluster, or the cluster from its backup.
     pub fn difference(&self, keys: &[&str]) -> Option<&'static str> {
-        self.0.read().differing.iter().copied().find(|key| keys.contains(key))
+        self.0.read().difference(keys)
     }
 
     /// True if the cluster's value of a list passes the test, or if the cluster has no value yet.
@@ -68,9 +115,58 @@ impl SharedSettings {
         self.0.read().agreements.value(key).is_none_or(test)
     }
 
-    pub(crate) fn stops_jobs(&self, handler: &str) -> bool {
+    /// True if the jobs of a handler must wait. `is_restored` says whether the job's shard is from a backup.
+    pub(crate) fn stops_jobs(&self, handler: &str, is_restored: &dyn Fn() -> bool) -> bool {
+        {
+            let inner = self.0.read();
+            let Some(keys) = inner.jobs.get(handler) else { return false };
+            if inner.difference(keys).is_some() {
+                return true;
+            }
+            if inner.restore_check == RestoreCheck::Done || !keys.iter().any(|key| inner.pinned.contains_key(key)) {
+                return false;
+            }
+        }
+        if !is_restored() {
+            self.end_restore_check();
+            return false;
+        }
+        let mut inner = self.0.write();
+        if inner.restore_check == RestoreCheck::NotWanted {
+            inner.restore_check = RestoreCheck::Wanted;
+            inner.check_wanted.notify_one();
+        }
+        true
+    }
+
+    /// True if a job waits for a read of the catalog.
+    pub(crate) fn wants_restore_check(&self) -> bool {
+        self.0.read().restore_check == RestoreCheck::Wanted
+    }
+
+    pub(crate) async fn until_restore_check_is_wanted(&self) {
+        let wanted = self.0.read().check_wanted.clone();
+        wanted.notified().await;
+    }
+
+    pub(crate) fn end_restore_check(&self) {
+        self.0.write().restore_check = RestoreCheck::Done;
+    }
+
+    /// Compares the settings of a backup with the cluster's. Leaves out those that this node's program does not have.
+    pub(crate) fn differences_from(&self, backup: &ShortFingerprints, view: &View) -> Vec<SettingDifference> {
         let inner = self.0.read();
-        inner.differing.iter().any(|key| inner.jobs.get(handler).is_some_and(|keys| keys.contains(key)))
+        let mut found = Vec::new();
+        for (key, in_backup) in backup {
+            let Some(read) = inner.sources.get(key.as_str()) else { continue };
+            let in_cluster = view.later.settings.value(key).map_or_else(|| shorten(&read()), shorten);
+            if in_cluster != *in_backup {
+                let pinned = inner.pinned.get(key.as_str());
+                let detail = describe(in_cluster, *in_backup, pinned.map(|pinned| pinned.values).unwrap_or_default());
+                found.push(SettingDifference { key: key.clone(), detail, blocks: pinned.map(|pinned| pinned.blocks) });
+            }
+        }
+        found
     }
 
     /// False if the member should leave its shards to others.
@@ -80,6 +176,10 @@ impl SharedSettings {
 
     pub(crate) fn differing(&self) -> Vec<&'static str> {
         self.0.read().differing.clone()
+    }
+
+    pub(crate) fn unaccepted(&self) -> Vec<&'static str> {
+        self.0.read().unaccepted.clone()
     }
 
     pub(crate) fn declaration(&self) -> Declaration {
@@ -100,6 +200,8 @@ impl SharedSettings {
         if view.version >= inner.version {
             inner.version = view.version;
             inner.agreements = view.later.settings.clone();
+            let pinned = inner.pinned.keys().copied();
+            inner.unaccepted = pinned.filter(|key| view.later.unaccepted.contains_key(*key)).collect();
         }
         inner.differing.clear();
         for (key, read) in &inner.sources {
@@ -107,5 +209,71 @@ impl SharedSettings {
                 inner.differing.push(*key);
             }
         }
+    }
+}
+
+impl Inner {
+    fn difference(&self, keys: &[&str]) -> Option<&'static str> {
+        self.differing.iter().chain(&self.unaccepted).copied().find(|key| keys.contains(key))
+    }
+}
+
+/// `values` are those that the text may name.
+fn describe(in_cluster: ShortFingerprint, in_backup: ShortFingerprint, values: &[&str]) -> String {
+    let name = |short| values.iter().find(|value| shorten_text(value) == short);
+    if let (Some(in_cluster), Some(in_backup)) = (name(in_cluster), name(in_backup)) {
+        return format!("is `{in_cluster}`, but was `{in_backup}` in the backup's cluster");
+    }
+    match (in_cluster, in_backup) {
+        (None, _) => "is not set, but was set in the backup's cluster".into(),
+        (_, None) => "is set, but was not set in the backup's cluster".into(),
+        _ => "has another value than in the backup's cluster".into(),
+    }
+}
+
+fn shorten_text(value: &str) -> ShortFingerprint {
+    shorten(&[SharedSettings::fingerprint(value.as_bytes())].into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KEY: &str = "gateway.kind";
+
+    fn settings() -> SharedSettings {
+        let settings = SharedSettings::default();
+        settings.add(KEY, Some("sandbox"));
+        settings.pin(KEY, &["sandbox", "http"], "payments");
+        settings.guard_jobs("charge", &[KEY]);
+        settings
+    }
+
+    #[test]
+    fn first_job_of_a_restored_shard_waits_for_a_read_of_the_catalog() {
+        let settings = settings();
+        assert!(!settings.stops_jobs("mail", &|| true) && !settings.wants_restore_check());
+        assert!(settings.stops_jobs("charge", &|| true) && settings.wants_restore_check());
+        settings.end_restore_check();
+        assert!(!settings.stops_jobs("charge", &|| true));
+    }
+
+    #[test]
+    fn job_of_a_shard_that_was_not_restored_needs_no_catalog() {
+        let settings = settings();
+        assert!(!settings.stops_jobs("charge", &|| false) && !settings.wants_restore_check());
+    }
+
+    #[test]
+    fn older_view_does_not_end_a_difference_from_the_backup() {
+        let settings = settings();
+        let mut restored = View { version: 2, ..View::empty() };
+        restored.later.unaccepted.insert(KEY.into(), shorten_text("http"));
+        for view in [restored, View { version: 1, ..View::empty() }] {
+            settings.compare_with(&view);
+            assert_eq!(settings.difference(&[KEY]), Some(KEY));
+        }
+        settings.compare_with(&View { version: 3, ..View::empty() });
+        assert_eq!(settings.difference(&[KEY]), None);
     }
 }

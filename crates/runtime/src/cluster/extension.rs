@@ -174,6 +174,7 @@ impl Extended {
         for entity_type in self.registry.entity_types() {
             ActorKind::Entity.restarts(entity_type.name()).increment(0);
         }
+        node.spawner().spawn(Cluster::of(vec![node.clone()]).report_certificates());
         for (name, service) in self.services {
             node.app_spawner().spawn_as(SERVICE, name, service(Cluster::of(vec![node.clone()])));
         }

@@ -6,6 +6,7 @@ mod actors;
 mod advance;
 pub mod backup;
 pub(crate) mod builder;
+mod certificates;
 mod entity_ref;
 mod extension;
 mod feed;
@@ -26,6 +27,7 @@ mod steps;
 mod tests;
 mod tokens;
 mod types;
+pub(crate) mod upkeep;
 
 pub use crate::{
     clock::{Clock, ClockHand},

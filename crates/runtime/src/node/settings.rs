@@ -18,6 +18,13 @@ use tokio::time::sleep;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
+/// The keys of the settings in which this node differs.
+#[derive(Default, PartialEq, Eq)]
+struct Differences {
+    from_cluster: Vec<&'static str>,
+    from_backup: Vec<&'static str>,
+}
+
 /// Adds the shared settings of the runtime.
 pub(super) fn share(settings: &SharedSettings, config: &Config) {
     settings.add_duration(RETENTION_KEY, Some(config.shard.idempotency_retention));
@@ -33,16 +40,26 @@ impl Node {
         let settings = &self.registry.settings;
         let mut tick = every_second();
         let mut links = member.watch_links();
-        let mut reported = Vec::new();
+        let mut reported = Differences::default();
         loop {
-            let differing = settings.differing();
-            report(&reported, &differing);
-            reported = differing;
-            if !self.awaits_settings(member.node) && reported.is_empty() {
-                if next_check(&mut tick, &mut links).await {
-                    continue;
+            if settings.wants_restore_check()
+                && let Some(view) = member.read_catalog(Consistency::Linearizable).await
+            {
+                settings.compare_with(&view);
+                settings.end_restore_check();
+            }
+            let differences = Differences { from_cluster: settings.differing(), from_backup: settings.unaccepted() };
+            report(&reported, &differences);
+            reported = differences;
+            if !self.awaits_settings(member.node) && reported == Differences::default() {
+                tokio::select! {
+                    biased;
+                    () = settings.until_restore_check_is_wanted() => {}
+                    is_open = next_check(&mut tick, &mut links) => if !is_open {
+                        return;
+                    }
                 }
-                return;
+                continue;
             }
             let declaration = settings.declaration();
             let is_declared = settings.agreements().has(member.node, &declaration);
@@ -87,15 +104,21 @@ impl Node {
     }
 }
 
-fn report(before: &[&str], now: &[&str]) {
-    metrics::gauge!(names::SETTINGS_DIFFERING).set(now.len() as f64);
-    for key in now.iter().filter(|key| !before.contains(key)) {
+fn report(before: &Differences, now: &Differences) {
+    metrics::gauge!(names::SETTINGS_DIFFERING).set((now.from_cluster.len() + now.from_backup.len()) as f64);
+    for key in now.from_backup.iter().filter(|key| !before.from_backup.contains(key)) {
+        tracing::warn!(
+            "`{key}` differs from the restored backup's value, so no node serves anything that depends on it; see \
+             docs/operate/backup.md"
+        );
+    }
+    for key in now.from_cluster.iter().filter(|key| !before.from_cluster.contains(key)) {
         tracing::warn!(
             "`{key}` differs from the cluster's value, so this node serves nothing that depends on it; see \
              docs/operate/settings.md"
         );
     }
-    for key in before.iter().filter(|key| !now.contains(key)) {
+    for key in before.from_cluster.iter().filter(|key| !now.from_cluster.contains(key)) {
         tracing::info!("`{key}` equals the cluster's value now");
     }
 }

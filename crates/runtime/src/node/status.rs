@@ -62,6 +62,11 @@ impl Node {
         }
     }
 
+    /// `None` until this node has joined.
+    pub fn member_id(&self) -> Option<NodeId> {
+        self.member.get().map(|member| member.node)
+    }
+
     pub fn members(&self) -> Vec<MemberStatus> {
         self.member_statuses().all()
     }

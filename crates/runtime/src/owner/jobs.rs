@@ -219,7 +219,11 @@ impl Attempts {
 
     /// SETTINGS-AGREE: the job waits for another owner, or for a change of the cluster's settings.
     fn is_stopped_by_setting(&self) -> bool {
-        self.session.machine.registry().settings.stops_jobs(&self.queued.task.handler)
+        let machine = &self.session.machine;
+        machine
+            .registry()
+            .settings
+            .stops_jobs(&self.queued.task.handler, &|| machine.look(|state| state.restores.has_past()))
     }
 
     /// Always pauses: while only one follower knows of a later term, each check depends on who answers first.

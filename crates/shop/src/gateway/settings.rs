@@ -5,6 +5,8 @@ use quorate_runtime::{Builder, config::Secret};
 use std::any::Any;
 
 const KIND: &str = "gateway.kind";
+/// All values of [`KIND`]. `own` is a gateway of the program.
+const KINDS: &[&str] = &["sandbox", "http", "stripe", "own"];
 const BASE_URL: &str = "gateway.base_url";
 /// Another key may belong to another account.
 const API_KEY: &str = "gateway.api_key";
@@ -24,6 +26,7 @@ pub fn share_kind(builder: Builder, gateway: &impl PaymentGateway) -> Builder {
     let kind = kinds.into_iter().find_map(|(is_kind, name)| is_kind.then_some(name)).unwrap_or("own");
     builder.extend(move |node| {
         node.shared_settings().add(KIND, Some(kind));
+        node.shared_settings().pin(KIND, KINDS, "payments");
         node.shared_settings().guard_jobs(HANDLER, CALLS);
         if is_sandbox {
             node.notice(SANDBOX_NOTICE);

@@ -5,7 +5,7 @@
 
 use super::RestoreError;
 use crate::{
-    catalog::{StoredToken, TokenChange, View},
+    catalog::{ShortFingerprints, StoredToken, TokenChange, View},
     cluster::{AskError, AskOptions, Cluster},
     features::Feature,
     request::Unavailable,
@@ -20,13 +20,17 @@ pub(super) struct Annex {
     /// The stored access tokens by their hashes, also the suspended ones.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     tokens: BTreeMap<String, StoredToken>,
+    /// The shared settings. Older builds ignore them, so a backup of any format has them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub settings: ShortFingerprints,
 }
 
 impl Annex {
     /// The annex of a backup with this format.
     pub fn of(view: &View, format: u16) -> Self {
         let has_tokens = format >= Feature::SuspendedTokens.since();
-        Self { tokens: if has_tokens { view.later.tokens.by_hash() } else { BTreeMap::new() } }
+        let tokens = if has_tokens { view.later.tokens.by_hash() } else { BTreeMap::new() };
+        Self { tokens, settings: view.later.settings_for_backup() }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -46,6 +50,7 @@ impl Cluster {
     /// Runs before the first shard opens, so a restore that fails here runs it again when it is repeated.
     pub(super) fn restore_annex(&self, annex: Annex) -> BoxFuture<'_, Result<(), RestoreError>> {
         Box::pin(async move {
+            self.expect_settings(&annex.settings).await?;
             if annex.tokens.is_empty() {
                 return Ok(());
             }

@@ -25,7 +25,6 @@ use futures::{
     stream::{self, BoxStream},
 };
 use quorate_entity::{GroupId, NodeId, ShardId};
-use quorate_telemetry::names;
 use std::{future::ready, io, ops::Range, time::Duration};
 use tokio::time::Instant;
 
@@ -52,6 +51,8 @@ pub struct Backup {
     header: BackupHeader,
     annex: Annex,
     pins: Pins,
+    /// Records the backup when it has been read to its end.
+    reporter: Option<Cluster>,
 }
 
 /// The backup cannot continue, because one of its shards is no longer available. The part that was read is useless.
@@ -104,7 +105,8 @@ impl Cluster {
         {
             header.record_hold(id);
         }
-        Ok(Backup { header, annex: self.read_annex(state_format).await, pins })
+        let reporter = Some(Cluster::of(vec![self.node().clone()]));
+        Ok(Backup { header, annex: self.read_annex(state_format).await, pins, reporter })
     }
 }
 
@@ -114,14 +116,27 @@ impl Backup {
         &self.header
     }
 
+    /// For a caller that reports the backup itself, once it has stored it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unreported(self) -> Self {
+        Self { reporter: None, ..self }
+    }
+
     /// The file, in parts of any size. It is complete only if the stream ends without an error.
     pub fn into_stream(self) -> BoxStream<'static, Result<Bytes, BrokenOff>> {
         let begun = BackupWriter::begin_with(&self.header, &self.annex)
             .map_err(|error| BrokenOff { detail: error.to_string() });
         let first = begun.map(|(writer, first)| {
-            let (pins, taken_at_ms) = (self.pins, self.header.taken_at_ms);
-            let reading =
-                Reading { pins, taken_at_ms, writer: Some(writer), shard: 0, after: None, kept: Instant::now() };
+            let reading = Reading {
+                pins: self.pins,
+                reporter: self.reporter,
+                taken_at_ms: self.header.taken_at_ms,
+                writer: Some(writer),
+                shard: 0,
+                after: None,
+                kept: Instant::now(),
+            };
             stream::once(ready(Ok(first))).chain(reading.into_stream())
         });
         stream::once(ready(first)).try_flatten().boxed()
@@ -280,6 +295,7 @@ impl Drop for Pins {
 /// A backup that is being read.
 struct Reading {
     pins: Pins,
+    reporter: Option<Cluster>,
     taken_at_ms: u64,
     /// `None` after the trailer is written.
     writer: Option<BackupWriter>,
@@ -312,7 +328,9 @@ impl Reading {
     async fn step(&mut self) -> Result<Option<Bytes>, BrokenOff> {
         let Some(writer) = &mut self.writer else {
             // The reader has taken the trailer, and asks for more.
-            metrics::gauge!(names::BACKUP_LAST_SUCCESS).set(self.taken_at_ms as f64 / 1000.0);
+            if let Some(cluster) = self.reporter.take() {
+                cluster.report_backup(self.taken_at_ms).await;
+            }
             return Ok(None);
         };
         if self.shard == self.pins.shards.len() {

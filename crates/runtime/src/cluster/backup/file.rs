@@ -644,7 +644,7 @@ mod tests {
             let json = format::encode_header(&written, &Annex::default()).expect("encodes");
             let as_they_read_it: BackupHeader = serde_json::from_slice(&json).expect("a header");
             assert_eq!(as_they_read_it.state_format, state_format);
-            assert!(format::decode_header(&json).is_ok_and(|read| read == written));
+            assert!(format::decode_header(&json).is_ok_and(|(read, _)| read == written));
         }
     }
 

@@ -8,6 +8,7 @@ mod format;
 mod lineage;
 mod restore;
 mod salvage;
+mod settings;
 #[cfg(test)]
 mod size_tests;
 #[cfg(test)]

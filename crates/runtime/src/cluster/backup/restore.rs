@@ -16,6 +16,7 @@ mod pipeline;
 
 use super::{BackupHeader, BackupId, BackupReader, DamagedBackup, STATE_FORMAT, ShardHead, file::Section, waiting};
 use crate::{
+    catalog::SettingDifference,
     cluster::handle::Cluster,
     features::Feature,
     owner::{Answer, Ask},
@@ -102,12 +103,24 @@ impl Cluster {
     /// Singletons, consumers and the settings of the feed do not count as data, and those settings stay. If the app
     /// writes by itself, start the new nodes with the environment variable `QUORATE_AWAIT_RESTORE=1`.
     ///
+    /// The log names the shared settings that differ from those of the backup. If `gateway.kind` is among them, payments
+    /// wait until the nodes have the old value, or until [`Cluster::accept_setting`] is called.
+    ///
     /// # Errors
     /// [`RestoreError`].
     pub async fn restore<E: Display>(
         &self,
-        mut file: impl Stream<Item = Result<Bytes, E>> + Unpin,
+        file: impl Stream<Item = Result<Bytes, E>> + Unpin,
     ) -> Result<RestoredBackup, RestoreError> {
+        self.restore_and_compare(file).await.map(|(restored, _)| restored)
+    }
+
+    /// Like [`Cluster::restore`]. Also returns the settings that differ, or `None` if the backup records no settings.
+    #[doc(hidden)]
+    pub async fn restore_and_compare<E: Display>(
+        &self,
+        mut file: impl Stream<Item = Result<Bytes, E>> + Unpin,
+    ) -> Result<(RestoredBackup, Option<Vec<SettingDifference>>), RestoreError> {
         let router = self.founded_way().await?;
         if let Some(shards) = self.growing_to() {
             let why = format!("the cluster is moving to {shards} shards; restore the backup after that");
@@ -132,6 +145,9 @@ impl Cluster {
         while let Some(part) = restore.next_part(&mut file).await? {
             reader.feed(&part.map_err(|error| RestoreError::Unreadable(error.to_string()))?);
             while let Some(section) = reader.next_section().map_err(|error| refused(&reader, error))? {
+                if matches!(section, Section::Header(_)) {
+                    self.check_pinned_settings(&reader.annex().settings)?;
+                }
                 if section == Section::Trailer && !restore.was_before {
                     self.restore_annex(reader.annex().clone()).await?;
                 }
@@ -140,18 +156,19 @@ impl Cluster {
         }
         // A file that is cut short leaves its good part, so that a repetition has less to do.
         restore.flush().await?;
-        match restore.header {
-            Some(header) if reader.is_whole() => Ok(RestoredBackup {
-                backup: header.backup,
-                cluster: header.cluster,
-                taken_at_ms: header.taken_at_ms,
-                shards: restore.router.shards(),
-                pairs: restore.pairs,
-                bytes: reader.bytes(),
-                was_before: restore.was_before,
-            }),
-            _ => Err(reader.cut_short().into()),
-        }
+        let header = restore.header.filter(|_| reader.is_whole()).ok_or_else(|| reader.cut_short())?;
+        let settings = &reader.annex().settings;
+        let differences = if settings.is_empty() { None } else { Some(self.compare_settings(settings).await?) };
+        let restored = RestoredBackup {
+            backup: header.backup,
+            cluster: header.cluster,
+            taken_at_ms: header.taken_at_ms,
+            shards: restore.router.shards(),
+            pairs: restore.pairs,
+            bytes: reader.bytes(),
+            was_before: restore.was_before,
+        };
+        Ok((restored, differences))
     }
 }
 
