@@ -1,7 +1,7 @@
 // Adds the page of orders, their chart, and the orders that do not go on.
 
-/* global addChart, addConcern, addPage, badge, call, figure, findOrders, h, link, orderHead, orderListHead */
-/* global attentionText, readOrder, showOrder, showOrders, words */
+/* global addChart, addConcern, addPage, badge, figure, findOrders, h, link, LIST_MAX, moreCases, orderHead, orderListHead */
+/* global attentionText, readList, readOrder, showOrder, showOrders, words */
 
 addPage({
   path: "orders", group: "Shop", name: "Orders", icon: "M3 5h10l.8 8.8H2.2L3 5ZM5.5 7V4.6a2.5 2.5 0 0 1 5 0V7",
@@ -21,16 +21,28 @@ addChart({
 /** Work that takes longer than this is shown. */
 const STUCK_MS = 120_000;
 
+const isStuck = (saga) => Date.now() - Date.parse(saga.since) > STUCK_MS && !saga.waits_for.every((step) => ["supply", "customer"].includes(step));
+
 addConcern({
   name: "Orders and payments", none: "Every order makes progress.",
   load: async () => {
-    const sagas = await call("GET /admin/v1/sagas", { query: { limit: 100 } });
-    const isStuck = (saga) => Date.now() - Date.parse(saga.since) > STUCK_MS && !saga.waits_for.every((step) => ["supply", "customer"].includes(step));
-    return sagas.data.filter((saga) => saga.needs_attention || isStuck(saga)).map((saga) => ({
-      key: saga.id, since: saga.since,
-      what: saga.type === "order" ? h("a", { href: link(["orders", saga.id]), class: "id" }, saga.id) : `${words(saga.type)} ${saga.id}`,
-      why: [saga.needs_attention ? badge("Needs attention", "bad") : badge("Slow", "warn"), " ", saga.reason ? attentionText({ attention: saga.reason }) : `Waits for ${saga.waits_for.map((step) => words(step).toLowerCase()).join(", ")}.`],
-      actions: saga.type === "order" && h("a", { href: link(["orders", saga.id]) }, "Open"),
-    }));
+    const isOtherCase = (saga) => saga.status !== "needs_attention" && (saga.needs_attention || isStuck(saga));
+    const [held, others] = await Promise.all([
+      readList("GET /admin/v1/sagas", { query: { status: "needs_attention" } }, { most: LIST_MAX }),
+      readList("GET /admin/v1/sagas", {}, { keep: isOtherCase, most: LIST_MAX }),
+    ]);
+    return [
+      ...held.data.map(sagaCase), ...moreCases(held, "orders that need attention", link(["orders"], { status: "needs_attention" })),
+      ...others.data.map(sagaCase), ...moreCases(others, "orders and payments in progress"),
+    ];
   },
 });
+
+function sagaCase(saga) {
+  return {
+    key: saga.id, since: saga.since,
+    what: saga.type === "order" ? h("a", { href: link(["orders", saga.id]), class: "id" }, saga.id) : `${words(saga.type)} ${saga.id}`,
+    why: [saga.needs_attention ? badge("Needs attention", "bad") : badge("Slow", "warn"), " ", saga.reason ? attentionText({ attention: saga.reason }) : `Waits for ${saga.waits_for.map((step) => words(step).toLowerCase()).join(", ")}.`],
+    actions: saga.type === "order" && h("a", { href: link(["orders", saga.id]) }, "Open"),
+  };
+}

@@ -117,7 +117,7 @@ async function askToCorrect(shown) {
     field("Units on hand, as counted", "counted", { type: "number", min: 0, max: UNITS_MAX, value: onShelf(shown), required: true },
       `Expected on the shelf: ${unitsText(onShelf(stock))}. Sold and not shipped: ${unitsText(stock.unshipped)}. Reserved: ${stock.reserved.toLocaleString()}.`),
     field("Reason", "reason", { maxlength: 256, required: true, placeholder: "Stock count, broken, delivery …" }),
-    past.data.length > 0 && h("details", {}, h("summary", {}, "Earlier corrections"), h("ul", {}, past.data.map(pastCorrection))),
+    past.data.length > 0 && h("details", {}, h("summary", {}, past.has_more ? `The latest ${past.data.length} corrections` : "Earlier corrections"), h("ul", {}, past.data.map(pastCorrection))),
   ];
   const dialog = ask({
     title: `Correct ${sku}`, confirm: "Correct", content: fields(),

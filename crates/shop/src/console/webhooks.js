@@ -1,34 +1,38 @@
 // Webhooks: the endpoints, and the log of each with what it received and did not accept.
 
 /* global addConcern, addPage, ask, attempt, badge, button, call, card, change, count, empty, field, h, link, notify */
-/* global oldest, openLink, refresh, retry, soon, table, time, words */
+/* global moreCases, oldest, openLink, pager, partNotice, readList, refresh, retry, soon, table, time, words */
 
 const DELIVERY = "webhook_delivery";
 const DELIVERIES_SHOWN = 50;
+/** Maximum number of failing deliveries of each kind that a refresh reads. */
+const FAILING_MAX = 1000;
 
 addPage({
   path: "webhooks", group: "Shop", name: "Webhooks", icon: "M9 1.8 3.6 9H8l-1 5.2L12.4 7H8l1-5.2Z",
-  load: async ([id]) => {
+  load: async ([id], { after }) => {
     // Without administration, the page shows no attempts.
-    const [endpoints, { value: work = [] }] = await Promise.all([call("GET /v1/webhook_endpoints"), attempt(unfinished())]);
+    const [endpoints, { value: work = { data: [] } }] = await Promise.all([call("GET /v1/webhook_endpoints"), attempt(unfinished())]);
     const endpoint = endpoints.data.find((one) => one.id === id);
     if (id === undefined) return { endpoints: endpoints.data, work };
     if (endpoint === undefined) throw new Error("There is no such endpoint.");
-    const log = await call("GET /v1/webhook_endpoints/{id}/deliveries", { id, query: { limit: DELIVERIES_SHOWN } });
+    const log = await call("GET /v1/webhook_endpoints/{id}/deliveries", { id, query: { limit: DELIVERIES_SHOWN, updated_before: after } });
     return { endpoint, work, log };
   },
   head: ({ endpoint }) => (endpoint === undefined
     ? { actions: button("Add endpoint", askForEndpoint, { style: "main" }) }
     : { above: h("a", { href: link(["webhooks"]) }, "Webhooks"), title: endpoint.url, beside: endpointBadge(endpoint), actions: endpointActions(endpoint),
       below: [endpoint.description && `${endpoint.description} · `, "Events: ", eventsOf(endpoint), " · ", h("span", { class: "code" }, endpoint.id)] }),
-  show: (data) => (data.endpoint === undefined ? showEndpoints(data) : showLog(data)),
+  show: (data, _, query) => [data.work.has_more && partNotice("jobs and dead letters"), data.endpoint === undefined ? showEndpoints(data) : showLog(data, query)],
 });
 
 /** Deliveries that are being retried or were given up. Their entity is `<endpoint>:<type>:<id>`. */
 async function unfinished() {
-  const query = { limit: 100 };
-  const [tasks, letters] = await Promise.all([call("GET /admin/v1/tasks", { query }), call("GET /admin/v1/dead-letters", { query })]);
-  return [...letters.data, ...tasks.data.filter((task) => task.attempts > 0)].filter(isDelivery);
+  const [tasks, letters] = await Promise.all([
+    readList("GET /admin/v1/tasks", {}, { keep: (task) => task.attempts > 0 && isDelivery(task), most: FAILING_MAX }),
+    readList("GET /admin/v1/dead-letters", {}, { keep: isDelivery, most: FAILING_MAX }),
+  ]);
+  return { data: [...letters.data, ...tasks.data], has_more: letters.has_more || tasks.has_more };
 }
 
 const isDelivery = (work) => work.entity.entity_type === DELIVERY;
@@ -39,7 +43,7 @@ const endpointBadge = ({ status }) => badge(words(status), status === "enabled" 
 
 function showEndpoints({ endpoints, work }) {
   if (endpoints.length === 0) return empty("No endpoints yet.", "An endpoint is an address that receives a signed request for every event.");
-  const failing = (endpoint) => work.filter((one) => endpointOf(one) === endpoint.id);
+  const failing = (endpoint) => work.data.filter((one) => endpointOf(one) === endpoint.id);
   return table("Webhook endpoints", endpoints, (endpoint) => endpoint.id, [
     ["Endpoint", (endpoint) => h("a", { href: link(["webhooks", endpoint.id]) }, endpoint.url, h("small", {}, endpoint.description))],
     ["Events", eventsOf, "wide"],
@@ -50,15 +54,21 @@ function showEndpoints({ endpoints, work }) {
 
 // ---- one endpoint
 
-function showLog({ log, work }) {
-  if (log.data.length === 0) return empty("Nothing was sent yet.", "Send a test event to see whether the endpoint accepts it.");
-  const rows = log.data.map((delivery) => ({ ...delivery, work: work.find((one) => one.entity.id === delivery.id) }));
+function showLog({ endpoint, log, work }, query) {
+  if (log.data.length === 0 && !query.after) return empty("Nothing was sent yet.", "Send a test event to see whether the endpoint accepts it.");
+  const rows = log.data.map((delivery) => ({ ...delivery, work: work.data.find((one) => one.entity.id === delivery.id) }));
   return card("Deliveries", table("Deliveries, the latest first", rows, (row) => row.id, [
     ["Events of", (row) => (row.subject === undefined ? "Test event" : subjectLink(row.subject))],
     ["Result", resultOf, "wide"],
     ["Time", (row) => time(row.updated_at, true), "number end"],
     ["Action", (row) => sendAgain(row), "end"],
-  ]), log.has_more && h("p", { class: "quiet" }, `These are the latest ${DELIVERIES_SHOWN}.`));
+  ]), pager(["webhooks", endpoint.id], query, log.has_more && olderThan(log.data), ["Latest deliveries", "Older deliveries"]));
+}
+
+/** The next page repeats the last millisecond of this one, which can have more deliveries. */
+function olderThan(deliveries) {
+  const last = deliveries.at(-1).updated_at;
+  return last === deliveries[0].updated_at ? last : new Date(Date.parse(last) + 1).toISOString();
 }
 
 const subjectLink = (id) => (id.startsWith("ord_") ? h("a", { href: link(["orders", id]), class: "id" }, id) : h("span", { class: "id" }, id));
@@ -138,10 +148,10 @@ addConcern({
   load: async () => {
     const [endpoints, work] = await Promise.all([call("GET /v1/webhook_endpoints"), unfinished()]);
     return endpoints.data.flatMap((endpoint) => {
-      const failing = work.filter((one) => endpointOf(one) === endpoint.id);
+      const failing = work.data.filter((one) => endpointOf(one) === endpoint.id);
       return failing.length === 0 ? [] : [{
         key: endpoint.id, what: [endpoint.url, h("small", {}, count(failing.length, "failing delivery", "failing deliveries"))], why: errorOf(failing[0]),
         since: oldest(failing.map((one) => one.queued_at ?? one.given_up_at)), actions: openLink("webhooks", endpoint.id) }];
-    });
+    }).concat(moreCases(work, "jobs and dead letters", link(["webhooks"])));
   },
 });

@@ -1,11 +1,9 @@
 // Parts that several pages of tasks, queues, schedules and documents use.
 
-/* global badge, call, change, h, link, notify, refresh, words */
+/* global badge, call, change, h, link, notify, readList, refresh, words */
 /* exported act, callExactly, callOf, json, queueLink, readQueues, taskBadge, taskLink, waited */
 
 const TASK_TONES = { running: "accent", succeeded: "good", failed: "bad" };
-/** Maximum number of queues that are read for one page. */
-const QUEUES_MAX = 1000;
 
 /** The status of a task. One that waits again says why. */
 function taskBadge({ status, attempts, handed_back }) {
@@ -31,15 +29,8 @@ function callOf(payload) {
   return { name, text: [...args.map((value) => JSON.stringify(value)), ...named].join(", ") };
 }
 
-/** The queues by name, up to `QUEUES_MAX`. */
-async function readQueues() {
-  const data = [];
-  for (;;) {
-    const page = await call("GET /v1/queues", { query: { limit: 100, starting_after: data.at(-1)?.name } });
-    data.push(...page.data);
-    if (!page.has_more || data.length >= QUEUES_MAX) return { data, has_more: page.has_more };
-  }
-}
+/** The queues by name. */
+const readQueues = () => readList("GET /v1/queues", {}, { key: "name" });
 
 /** Makes a change that needs no question, and says how it went. */
 async function act(route, id, done) {

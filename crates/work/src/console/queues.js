@@ -1,8 +1,9 @@
 // Queues: their counts, workers and settings, and the queues that need a person.
 
 /* global addChart, addConcern, addPage, ask, badge, button, call, card, change, count, duration, empty, facts */
-/* global field, figure, h, link, notify, openLink, readQueues, showChart, table, waited, words, workerTable */
+/* global field, figure, h, link, moreCases, notify, openLink, pager, readQueues, showChart, table, waited, words, workerTable */
 
+const QUEUE_PAGE = 100;
 const COUNTED = ["scheduled", "queued", "running", "failed"];
 /** Time after which a queue without workers needs attention, in seconds. */
 const UNSERVED_SECONDS = 60;
@@ -22,12 +23,12 @@ RATES.forEach(addChart);
 
 addPage({
   path: "queues", group: "Work", name: "Queues", icon: "M2.5 4h11M2.5 8h11M2.5 12h6.5", every_ms: 2000,
-  load: ([id]) => (id === undefined ? readQueues() : readQueue(id)),
+  load: ([id], { after }) => (id === undefined ? call("GET /v1/queues", { query: { limit: QUEUE_PAGE, starting_after: after } }) : readQueue(id)),
   head: (queue, [id]) => id !== undefined && {
     above: h("a", { href: link(["queues"]) }, "Queues"), title: queue.name, beside: queueBadge(queue), actions: queueActions(queue),
     below: queue.oldest_queued_at && `The oldest queued task has waited for ${oldestOf(queue)}.`,
   },
-  show: (data, [id]) => (id === undefined ? showQueues(data) : showQueue(data)),
+  show: (data, [id], query) => (id === undefined ? showQueues(data, query) : showQueue(data)),
 });
 
 const isUnserved = ({ paused, counts, workers }) => !paused && counts.queued > 0 && workers.length === 0;
@@ -47,8 +48,8 @@ function countLink({ name, counts }, status) {
   return h("a", { href: link(["tasks"], { queue: name, status }), class: status === "failed" ? "bad" : null }, counts[status].toLocaleString());
 }
 
-function showQueues({ data, has_more }) {
-  if (data.length === 0) return empty("No queues yet.", "A queue appears with its first task.");
+function showQueues({ data, has_more }, query) {
+  if (data.length === 0 && !query.after) return empty("No queues yet.", "A queue appears with its first task.");
   return [
     table("Queues", data, (queue) => queue.name, [
       ["Queue", (queue) => h("a", { href: link(["queues", queue.name]) }, queue.name)],
@@ -57,7 +58,7 @@ function showQueues({ data, has_more }) {
       ["Longest wait", oldestOf, "number labelled"],
       ["Workers", (queue) => queue.workers.length.toLocaleString(), "number labelled"],
     ], "linked"),
-    has_more && h("p", { class: "quiet" }, `These are the first ${data.length}.`),
+    (has_more || query.after) && pager("queues", query, has_more && data.at(-1).name, ["First queues", "More queues"]),
     h("div", { class: "charts", "data-key": "charts" }, RATES.map(showChart)),
   ];
 }
@@ -137,12 +138,17 @@ async function configure(id, changes) {
 // Failed tasks are among the dead letters.
 addConcern({
   name: "Queues", none: "No task waits for a missing worker.",
-  load: async () => (await readQueues()).data.flatMap((queue) => {
-    const { name, counts, oldest_queued_at: since } = queue;
-    const one = (kind, why, at) => ({ key: `${kind} ${name}`, what: `Queue ${name}`, why, since: at, actions: openLink("queues", name) });
-    return [
-      isUnserved(queue) && waited(since) > UNSERVED_SECONDS && one("unserved", `No worker asks for its ${count(counts.queued, "task")}.`, since),
-      queue.handed_back > 0 && one("unknown", handedBack(queue), null),
-    ].filter(Boolean);
-  }),
+  load: async () => {
+    const queues = await readQueues();
+    return [...queues.data.flatMap(queueCases), ...moreCases(queues, "queues", link(["queues"]))];
+  },
 });
+
+function queueCases(queue) {
+  const { name, counts, oldest_queued_at: since } = queue;
+  const one = (kind, why, at) => ({ key: `${kind} ${name}`, what: `Queue ${name}`, why, since: at, actions: openLink("queues", name) });
+  return [
+    isUnserved(queue) && waited(since) > UNSERVED_SECONDS && one("unserved", `No worker asks for its ${count(counts.queued, "task")}.`, since),
+    queue.handed_back > 0 && one("unknown", handedBack(queue), null),
+  ].filter(Boolean);
+}

@@ -27,14 +27,16 @@ function addOutput(output, { type, step, execution, value }) {
   if (type === "truncated") output.isTruncated = true;
   if (type === "retry") output.steps.delete(step);
   if (type !== "output") return;
-  const { text = "", values = 0 } = output.steps.get(step) ?? {};
+  const { text = "", values = 0, isCut = false } = output.steps.get(step) ?? {};
   const added = typeof value === "string" ? value : `${JSON.stringify(value)}\n`;
-  output.steps.set(step, { execution, values: values + 1, text: (text + added).slice(-OUTPUT_SHOWN_MAX) });
+  const all = text + added;
+  output.steps.set(step, { execution, values: values + 1, text: all.slice(-OUTPUT_SHOWN_MAX), isCut: isCut || all.length > OUTPUT_SHOWN_MAX });
 }
 
 function showOutput({ steps, isTruncated }) {
-  const showStep = ([step, { execution, values, text }]) => h("div", { "data-key": `output ${step}` },
-    h("p", {}, step, " ", h("small", { class: "quiet" }, count(values, "value"), execution > 1 && ` · execution ${execution}`)),
+  const showStep = ([step, { execution, values, text, isCut }]) => h("div", { "data-key": `output ${step}` },
+    h("p", {}, step, " ", h("small", { class: "quiet" }, count(values, "value"), execution > 1 && ` · execution ${execution}`,
+      isCut && ` · only the last ${OUTPUT_SHOWN_MAX.toLocaleString()} characters are shown`)),
     h("pre", { class: "text", tabindex: 0 }, text));
   return [[...steps].map(showStep), isTruncated && h("p", { class: "quiet" }, "The output has reached its limit. Later values are dropped.")];
 }

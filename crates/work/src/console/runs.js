@@ -1,7 +1,7 @@
 // Parts that the pages of workflows and of actors use, and the blocked runs that need a person.
 
 /* global act, addConcern, badge, button, call, callExactly, callOf, choice, empty, errorSummary, exactNumbers, field */
-/* global filters, h, link, LIST_MAX, openLink, PAGE, pager, showError, table, words */
+/* global filters, h, link, LIST_MAX, moreCases, openLink, PAGE, pager, partNotice, showError, table, words */
 /* exported inputText, parseJson, readRuns, runBadge, runErrorLine, runLink, showRunError, showRuns */
 
 /** Maximum number of characters of an error in a list. The page of its run shows all of it. */
@@ -57,16 +57,19 @@ function parseJson(label, text, whenEmpty) {
 
 /** A page of runs from `list`, or the runs with the key that is searched for, from `read`. */
 async function readRuns(type, { kind, status, key, after }, list, read) {
-  const kinds = (await call("GET /v1/runs/kinds")).data.filter((one) => one.type === type);
-  if (!key) return { ...await list({ status, limit: PAGE, starting_after: after }), kinds };
+  const { data: allKinds, has_more: hasMoreKinds } = await call("GET /v1/runs/kinds");
+  const kinds = allKinds.filter((one) => one.type === type);
+  if (!key) return { ...await list({ status, limit: PAGE, starting_after: after }), kinds, hasMoreKinds };
   const isMissing = (error) => [400, 404, 422].includes(error.status);
   const find = (name) => read([name, key]).then((run) => [run], (error) => (isMissing(error) ? [] : Promise.reject(error)));
-  const found = await Promise.all((kind ? [kind] : kinds.slice(0, LIST_MAX).map((one) => one.kind)).map(find));
-  return { data: found.flat().filter((run) => !status || run.status === status), has_more: false, kinds };
+  const names = kind ? [kind] : kinds.map((one) => one.kind);
+  const found = [];
+  for (let at = 0; at < names.length; at += LIST_MAX) found.push(...await Promise.all(names.slice(at, at + LIST_MAX).map(find)));
+  return { data: found.flat().filter((run) => !status || run.status === status), has_more: false, kinds, hasMoreKinds };
 }
 
 /** The list of one type of run. `columns` follow those of the key, the kind and the status. */
-function showRuns(type, { data, has_more, kinds }, query, columns) {
+function showRuns(type, { data, has_more, kinds, hasMoreKinds }, query, columns) {
   const { page, statuses } = RUN_TYPES[type];
   const { kind = "", status = "", key = "", after } = query;
   const search = (asked) => {
@@ -77,6 +80,7 @@ function showRuns(type, { data, has_more, kinds }, query, columns) {
     words(value || "all"), total(value) > 0 && [" ", badge(total(value).toLocaleString(), value === "blocked" ? "bad" : "")]);
   const nothing = [kind, status, key, after].some(Boolean) ? empty(`No ${type} matches.`) : empty(`No ${page} yet.`, `New ${page} appear here by themselves.`);
   return [
+    hasMoreKinds && partNotice("kinds"),
     h("nav", { class: "tabs", "aria-label": "Lists", "data-key": "tabs" }, ["", ...statuses].map(tab)),
     filters(search,
       field("Key", "key", { type: "search", value: key, placeholder: "Find a whole key" }),
@@ -96,15 +100,15 @@ function showRuns(type, { data, has_more, kinds }, query, columns) {
 
 async function blockedCases(type, listRoute, resumeRoute) {
   // There are no runs in a program that has its own entity type `run`.
-  const { data } = await callExactly(listRoute, { query: { status: "blocked", limit: LIST_MAX } })
+  const blocked = await callExactly(listRoute, { query: { status: "blocked", limit: LIST_MAX } })
     .catch((error) => (error.code === "route-not-found" ? { data: [] } : Promise.reject(error)));
-  return data.map(({ id, kind, key, error, last_error, updated_at }) => ({
+  return blocked.data.map(({ id, kind, key, error, last_error, updated_at }) => ({
     key: id, what: [key, h("small", {}, `${words(type)} ${kind}`)], why: runErrorLine(error ?? last_error ?? ""), since: updated_at,
     actions: [
       button("Resume", () => act(resumeRoute, [kind, key], `${key} is queued again.`), { label: `Resume ${key}` }),
       openLink(RUN_TYPES[type].page, kind, key),
     ],
-  }));
+  })).concat(moreCases(blocked, `blocked ${RUN_TYPES[type].page}`, link([RUN_TYPES[type].page], { status: "blocked" })));
 }
 
 addConcern({

@@ -1,10 +1,7 @@
 // Schedules: the times at which tasks are enqueued.
 
 /* global act, addConcern, addPage, ask, badge, button, call, callExactly, callOf, card, change, empty, facts, h, json */
-/* global link, openLink, PAGE, pager, queueLink, readQueues, table, taskLink, time, words */
-
-/** Maximum number of schedules that are searched for problems. */
-const SCHEDULES_MAX = 1000;
+/* global link, moreCases, openLink, PAGE, pager, queueLink, readList, readQueues, table, taskLink, time, words */
 
 addPage({
   path: "schedules", group: "Work", name: "Schedules", icon: "M8 14A6 6 0 1 0 8 2a6 6 0 0 0 0 12ZM8 4.8V8l2.2 1.4",
@@ -115,13 +112,9 @@ function scheduleActions({ name: id, paused }) {
 addConcern({
   name: "Schedules", none: "No schedule fills a queue in vain.",
   load: async () => {
-    const schedules = [];
-    for (let hasMore = true; hasMore && schedules.length < SCHEDULES_MAX;) {
-      const page = await call("GET /v1/schedules", { query: { limit: 100, starting_after: schedules.at(-1)?.name } });
-      schedules.push(...page.data);
-      hasMore = page.has_more;
-    }
-    return (await withProblems(schedules)).filter(({ problem }) => problem).map(({ name, problem }) => (
+    const schedules = await readList("GET /v1/schedules", {}, { key: "name" });
+    const cases = (await withProblems(schedules.data)).filter(({ problem }) => problem).map(({ name, problem }) => (
       { key: `schedule ${name}`, what: `Schedule ${name}`, why: problem, since: null, actions: openLink("schedules", name) }));
+    return [...cases, ...moreCases(schedules, "schedules", link(["schedules"]))];
   },
 });

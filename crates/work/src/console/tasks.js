@@ -1,23 +1,29 @@
 // Tasks: their list, and one task with its arguments, its result and its error.
 
-/* global act, addPage, ask, attempt, button, callExactly, callOf, card, change, choice, duration, empty, facts */
+/* global act, addPage, ask, attempt, button, callExactly, callOf, card, change, choice, count, duration, empty, facts */
 /* global field, filters, h, json, link, millis, PAGE, pager, queueLink, readQueues, showError, table, taskBadge, time */
-/* global errorSummary, waited, words, workerLink */
+/* global errorSummary, frame, partNotice, refresh, waited, words, workerLink */
 /* exported hasEnded, preview, span, taskTable */
 
 const TASK_STATUSES = ["scheduled", "queued", "running", "succeeded", "failed", "cancelled"];
-/** Maximum number of tasks that one search reads. The API filters only by queue and status. */
-const SEARCHED_MAX = 1000;
+/** The API filters only by queue and status, so a search reads tasks. It shows its progress after so many. */
+const SEARCH_STEP = 1000;
 /** Maximum number of characters of a value in a list. */
 const PREVIEW_MAX = 200;
 
 addPage({
   path: "tasks", group: "Work", name: "Tasks", icon: "M3.5 2.5h9a1 1 0 0 1 1 1v9a1 1 0 0 1-1 1h-9a1 1 0 0 1-1-1v-9a1 1 0 0 1 1-1ZM5.5 8.2l1.8 1.8 3.2-3.8",
-  load: async ([id], query) => {
+  get every_ms() {
+    return frame.data?.isSearching && frame.error === null ? 0 : undefined;
+  },
+  load: async ([id], query, before) => {
     if (id !== undefined) return callExactly("GET /v1/tasks/{id}", { id });
+    // A long search does not begin again by itself.
+    if (before?.isSearching) return { ...before, ...await searchTasks(query, before) };
+    if (before?.searched > SEARCH_STEP) return before;
     const [found, queues] = await Promise.all([findTasks(query), attempt(readQueues())]);
     // The tasks are shown even if the queues cannot be listed.
-    return { ...found, queues: queues.value?.data.map((queue) => queue.name) ?? [] };
+    return { ...found, queues: queues.value?.data.map((queue) => queue.name) ?? [], hasMoreQueues: queues.value?.has_more };
   },
   head: (task, [id]) => id !== undefined && {
     above: h("a", { href: link(["tasks"]) }, "Tasks"), title: callOf(task.payload).name ?? `Task in ${task.queue}`,
@@ -27,20 +33,26 @@ addPage({
 });
 
 /** A page of tasks. `next` is the task after which the following page begins. */
-async function findTasks({ queue, status, after, find = "" }) {
+async function findTasks(query) {
+  const { find = "", after } = query;
   if (/^tsk_[\w.-]+$/.test(find)) {
     const task = await callExactly("GET /v1/tasks/{id}", { id: find }).catch((error) => (error.status === 404 ? null : Promise.reject(error)));
     if (task !== null) return { data: [task], next: null };
   }
-  const data = [];
-  let next = after;
-  for (let searched = 0; searched < SEARCHED_MAX && data.length < PAGE; searched += 100) {
+  return searchTasks(query, { data: [], next: after, searched: 0 });
+}
+
+/** Takes one more step of a search. `isSearching` stays true until the page is full or the list has ended. */
+async function searchTasks({ queue, status, find = "" }, before) {
+  const data = [...before.data];
+  let { next, searched } = before;
+  while (next !== null && data.length < PAGE && searched < before.searched + SEARCH_STEP) {
     const page = await callExactly("GET /v1/tasks", { query: { queue, status, limit: find ? 100 : PAGE, starting_after: next } });
     data.push(...page.data.filter((task) => mentions(task, find)));
+    searched += page.data.length;
     next = page.has_more ? page.data.at(-1).id : null;
-    if (next === null) break;
   }
-  return { data, next };
+  return { data, next, searched, isSearching: next !== null && data.length < PAGE, searched_at: new Date().toISOString() };
 }
 
 function mentions({ id, payload, result, last_error, last_attempt, worker, key, unique_key }, text) {
@@ -48,14 +60,15 @@ function mentions({ id, payload, result, last_error, last_attempt, worker, key, 
   return parts.some((part) => part?.toLowerCase().includes(text.toLowerCase()));
 }
 
-function showTasks({ data, next, queues }, query) {
+function showTasks(found, query) {
+  const { data, next, queues, hasMoreQueues, isSearching } = found;
   const { queue = "", status = "", find = "", after } = query;
   const search = (asked) => {
     location.hash = link(["tasks"], { ...asked, find: asked.find.trim(), status });
   };
   const tab = (value) => h("a", { href: link(["tasks"], { ...query, status: value, after: "" }), "aria-current": value === status ? "page" : null }, words(value || "all"));
   const nothing = [queue, status, find, after].some(Boolean)
-    ? empty("No task matches.", next && `The search has read ${SEARCHED_MAX.toLocaleString()} tasks. "Older tasks" continues it.`)
+    ? !isSearching && empty("No task matches.")
     : empty("No tasks yet.", "New tasks appear here by themselves.");
   return [
     h("nav", { class: "tabs", "aria-label": "Lists", "data-key": "tabs" }, ["", ...TASK_STATUSES].map(tab)),
@@ -63,9 +76,17 @@ function showTasks({ data, next, queues }, query) {
       field("Search", "find", { type: "search", value: find, placeholder: "Id, name, argument, result, error or worker" }),
       choice("Queue", "queue", [...new Set(["", ...queues, queue])].map((name) => [name, name || "Any"]), queue),
       (queue || find) !== "" && h("a", { href: link(["tasks"], { status }) }, "Clear")),
+    hasMoreQueues && partNotice("queues"),
+    searchProgress(found),
     h("div", { "data-key": "tasks" }, data.length === 0 ? nothing : taskTable(data)),
-    pager("tasks", query, next, ["Newest tasks", "Older tasks"]),
+    pager("tasks", query, !isSearching && next, ["Newest tasks", "Older tasks"]),
   ];
+}
+
+function searchProgress({ isSearching, searched, searched_at }) {
+  const line = (...text) => h("p", { "data-key": "searched", class: "quiet" }, text);
+  if (isSearching) return line(`Searching … ${count(searched, "task")} read so far.`);
+  return searched > SEARCH_STEP && line(`Searched ${count(searched, "task")}, `, time(searched_at), ". ", button("Search again", () => refresh(), { style: "plain" }));
 }
 
 const preview = (text, style = "") => h("span", { class: `line code ${style}` }, text.slice(0, PREVIEW_MAX));
