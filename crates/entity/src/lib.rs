@@ -66,6 +66,10 @@ pub trait Entity: Sized + Send + Sync + 'static {
     /// Version of the lists; 0 means that the type has none. Raise it whenever [`Entity::rows`] or the fields that it
     /// reads change. Each node then writes all rows again when it opens its replicas.
     const LISTS_VERSION: u16 = 0;
+    /// Only for Quorate's own types. Nodes answer each other's queries of lists if they agree on this version. It stays
+    /// when a new [`Entity::LISTS_VERSION`] only adds a list, which nobody may query until all nodes have it.
+    #[doc(hidden)]
+    const LIST_QUERY_VERSION: u16 = Self::LISTS_VERSION;
     /// Set it if clients hold versions, for example as `ETag`s. A restore undoes the writes after its backup, and their
     /// versions must not name other content. So the first events after a restore are numbered from the time of the
     /// restore in microseconds. The history has a gap there, and [`Context::version`] is not the number of events: it is

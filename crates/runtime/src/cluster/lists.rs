@@ -162,7 +162,7 @@ impl Cluster {
             let layout = router.layout();
             let fan = PageRequest {
                 query: listing.query(E::TYPE, layout.shards),
-                lists_version: E::LISTS_VERSION,
+                lists_version: E::LIST_QUERY_VERSION,
                 consistency: listing.consistency,
                 deadline: Instant::now() + timeout,
                 router: router.clone(),
@@ -221,7 +221,7 @@ struct PageRequest {
 impl PageRequest {
     /// The next entry of all shards.
     async fn next(&self, merge: &mut Merge) -> Result<Option<ListEntry>, Unavailable> {
-        while !merge.is_filled() {
+        while !merge.knows_next() {
             self.fill(merge).await?;
         }
         Ok(merge.pop())
@@ -296,8 +296,11 @@ impl Merge {
         numbered.map(|(shard, branch)| (shard, branch.rest_after.clone()))
     }
 
-    fn is_filled(&self) -> bool {
-        !self.0.iter().any(Branch::is_empty)
+    /// True if no shard can have an entry before the first one that has arrived, or if all shards have ended.
+    fn knows_next(&self) -> bool {
+        let first = self.0.iter().filter_map(|branch| branch.ready.front()).map(|entry| &entry.place).min();
+        let has_passed = |branch: &Branch| first.is_some() && branch.rest_after.as_ref() >= first;
+        self.0.iter().filter(|branch| branch.is_empty()).all(has_passed)
     }
 
     fn has_answered(&self, shard: u16) -> bool {
@@ -320,7 +323,7 @@ impl Merge {
         self.empty().map(|(_, after)| after).min()?.map(Searched::NothingUpTo)
     }
 
-    /// The next entry of all shards. Call it when every branch is filled.
+    /// The next entry of all shards. Call it when [`Merge::knows_next`] is true.
     fn pop(&mut self) -> Option<ListEntry> {
         let first = self.0.iter_mut().filter(|branch| !branch.ready.is_empty());
         first.min_by(|a, b| a.ready[0].place.cmp(&b.ready[0].place))?.ready.pop_front()
@@ -351,7 +354,7 @@ mod tests {
                 let rest_after = (rest.len() > step).then(|| entries[step - 1].place.clone());
                 merge.add(shard, ListPart { entries, rest_after });
             }
-            while merge.is_filled() {
+            while merge.knows_next() {
                 match merge.pop() {
                     Some(entry) => found.push(entry.place),
                     None => return found,
@@ -381,7 +384,7 @@ mod tests {
         merge.add(0, ListPart { entries: Vec::new(), rest_after: rest_after.clone() });
         assert_eq!(merge.empty().collect::<Vec<_>>(), [(0, rest_after)], "it looked, and found nothing so far");
         merge.add(0, ListPart { entries: vec![entry(9, 1)], rest_after: None });
-        assert!(merge.is_filled() && merge.pop().is_some() && merge.pop().is_none());
+        assert!(merge.knows_next() && merge.pop().is_some() && merge.pop().is_none());
     }
 
     #[test]
@@ -395,6 +398,18 @@ mod tests {
         assert!(matches!(merge.end_early::<()>(Vec::new()), Some(Searched::NothingUpTo(place)) if place.order == 5));
         let found = vec![Listed { place: entry(2, 4).place, state: (), version: 1 }];
         assert!(matches!(merge.end_early(found), Some(Searched::Found(page)) if page.has_more && page.data.len() == 1));
+    }
+
+    #[test]
+    fn entry_is_known_once_a_slow_shard_has_passed_its_position() {
+        let mut merge = Merge::of(2, None);
+        merge.add(0, ListPart { entries: vec![entry(3, 1), entry(8, 2)], rest_after: None });
+        assert!(!merge.knows_next(), "the other shard has not answered");
+        merge.add(1, ListPart { entries: Vec::new(), rest_after: Some(entry(5, 3).place) });
+        // If the time ends now, the caller continues after 5.
+        assert!(merge.knows_next());
+        assert_eq!(merge.pop().map(|entry| entry.place.order), Some(3));
+        assert!(!merge.knows_next());
     }
 
     #[test]

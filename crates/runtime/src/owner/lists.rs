@@ -16,7 +16,7 @@ const ROWS_MAX: usize = 2048;
 const ROWS_PER_LOOK: usize = 128;
 
 impl ShardHost {
-    /// `lists_version` is that of the caller's build, if the caller has sent it.
+    /// `lists_version` is the caller's `LIST_QUERY_VERSION`, if the caller has sent it.
     pub async fn list(&self, asked: &ListQuery, consistency: Consistency, lists_version: Option<u16>) -> ListReply {
         if self.machine().is_restoring() {
             return ListReply::Unavailable(self.restoring());
@@ -29,8 +29,8 @@ impl ShardHost {
             return ListReply::Unavailable(Unavailable::UnknownType { entity_type });
         };
         // LIST-IS-WHOLE: the rows of another version may lack the list, or have other entities in it.
-        if let Some(theirs) = lists_version.filter(|theirs| *theirs != known.lists_version()) {
-            let (all, own) = (format!("{}/*", known.name()), known.lists_version());
+        if let Some(theirs) = lists_version.filter(|theirs| *theirs != known.list_query_version()) {
+            let (all, own) = (format!("{}/*", known.name()), known.list_query_version());
             let detail = format!("its lists have version {} and not {}", own.min(theirs), own.max(theirs));
             return ListReply::Unavailable(match own < theirs {
                 true => Unavailable::owner_too_old(all, detail),

@@ -110,6 +110,8 @@ pub trait EntityType: Send + Sync + 'static {
     fn state_json(&self, stored: &Versioned) -> Result<serde_json::Value, codec::Error>;
     /// The version of the list rows; 0 for a type without lists.
     fn lists_version(&self) -> u16;
+    /// See [`Entity::LIST_QUERY_VERSION`].
+    fn list_query_version(&self) -> u16;
     fn rows(&self, state: &State) -> Result<Vec<Row>, codec::Error>;
     /// See [`Entity::write_rows`].
     fn write_rows(&self, state: &State, buffer: &mut RowBuffer) -> Result<(), codec::Error>;
@@ -304,6 +306,10 @@ impl<E: Entity> EntityType for Typed<E> {
 
     fn lists_version(&self) -> u16 {
         E::LISTS_VERSION
+    }
+
+    fn list_query_version(&self) -> u16 {
+        E::LIST_QUERY_VERSION
     }
 
     fn rows(&self, state: &State) -> Result<Vec<Row>, codec::Error> {

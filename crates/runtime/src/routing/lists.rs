@@ -11,7 +11,7 @@ use quorate_entity::wire;
 use tokio::time::Instant;
 
 impl Router {
-    /// Reads a part of a list from one shard, until `deadline`. `version` is the caller's `LISTS_VERSION`.
+    /// Reads a part of a list from one shard, until `deadline`. `version` is the caller's `LIST_QUERY_VERSION`.
     pub async fn list(&self, request: &ListRequest, version: u16, deadline: Instant) -> Result<ListPart, Unavailable> {
         let (group, mut attempt) = (request.group, 0);
         loop {
