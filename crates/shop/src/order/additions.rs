@@ -1,11 +1,10 @@
-//! The members of an order's JSON that [`OrderView`] has no fields for. The view carries them as its annex.
+//! The members of an order's JSON that [`OrderView`] has no fields for. `compat::order` attaches them to the view.
 
-use super::{Extras, OrderView, PaymentTrack, State, Status, StockTrack, resolve::Resolution, terms::Terms};
+use super::{OrderState, OrderView, PaymentTrack, Status, StockTrack, resolve::Resolution, terms::Terms};
 use crate::Money;
 use quorate_http::time::rfc3339;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::sync::Arc;
 use utoipa::{
     PartialSchema, ToSchema,
     openapi::{ObjectBuilder, RefOr, Schema, Type},
@@ -52,8 +51,10 @@ pub(crate) struct RecordedPayment {
 }
 
 impl Additions {
+    /// For a view that [`OrderView::of`] has made.
+    #[expect(clippy::expect_used, reason = "the view has encoded them itself")]
     pub fn of_view(view: &OrderView) -> Self {
-        view.extras.as_ref().and_then(|extras| extras.annex()).unwrap_or_default()
+        view.additions().expect("the additions of a view are valid").unwrap_or_default()
     }
 
     pub(super) fn add_to(&self, order: &mut Value) {
@@ -68,24 +69,24 @@ impl Additions {
 }
 
 impl OrderView {
-    /// Adds what the state's annex says, and the ways out of `needs_attention`.
-    pub(super) fn with_additions(mut self, state: &State) -> Self {
+    /// Adds the books, and the ways out of `needs_attention`.
+    pub(super) fn with_additions(mut self, state: &OrderState) -> Self {
         let needs_attention = state.status == Status::NeedsAttention;
-        if !state.has_annex() && !needs_attention {
+        if state.books.is_none() && !needs_attention {
             return self;
         }
-        let annex = state.annex();
+        let books = state.books();
         let money = |amount| Money::new(amount, self.currency).ok();
         let mut members = Members::default();
         if needs_attention {
             members.actions = Some(state.resolutions());
             members.amount_owed = money(state.owed());
         }
-        if annex.terms.is_external {
+        if books.terms.is_external {
             members.amount_due = money(state.due());
-            let payments = annex.receipts.into_iter().map(|receipt| RecordedPayment {
+            let payments = books.receipts.iter().map(|receipt| RecordedPayment {
                 amount: receipt.amount,
-                reference: receipt.reference,
+                reference: receipt.reference.clone(),
                 created_at: rfc3339(receipt.at_ms),
             });
             members.payments = Some(payments.collect());
@@ -93,12 +94,11 @@ impl OrderView {
                 self.payment_status = state.external_track();
             }
         }
-        for (at, amount) in &annex.terms.included {
+        for (at, amount) in &books.terms.included {
             self.adjustments.get_mut(*at).into_iter().for_each(|tax| tax.amount = *amount);
         }
         let is_due = state.stock == StockTrack::Committed && state.due() > 0;
-        let extras: &mut Extras = Arc::make_mut(self.extras.get_or_insert_default());
-        extras.set_annex(self.items.len(), &Additions { terms: annex.terms, members, is_due });
+        self.set_additions(&Additions { terms: books.terms.clone(), members, is_due });
         self
     }
 }

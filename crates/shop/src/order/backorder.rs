@@ -13,7 +13,7 @@
 //! waits. A message about a leg that is already held is late and changes nothing.
 
 use super::{
-    Command, Ending, Fact, Order, PaymentTrack, Reason, ReservationStatus, State, Status, StockTrack, saga::Saga,
+    Command, Ending, Fact, Order, OrderState, PaymentTrack, Reason, ReservationStatus, Status, StockTrack, saga::Saga,
 };
 use crate::{
     Reservation, payment, reservation,
@@ -29,10 +29,10 @@ impl Saga<'_> {
     /// Requests the legs after the first `done`.
     pub(super) fn reserve_from(&mut self, done: u16) {
         let Some(details) = self.details() else { return };
-        let state = &self.draft.state;
+        let state = &self.state;
         let route = state.route_from(self.context.id, done);
         let may_wait = details.backorder;
-        let request = match (state.annex().terms.reservation, state.stocked().get(usize::from(done))) {
+        let request = match (state.books().terms.reservation.clone(), state.stocked().get(usize::from(done))) {
             (Some(id), _) if done == 0 => {
                 Effect::tell::<Reservation>(id, &reservation::Command::HandOver { route, may_wait })
             }
@@ -40,7 +40,7 @@ impl Saga<'_> {
             _ if state.is_batched() => Work::Reserve { route, may_wait, cart: None }.begin(),
             (_, Some(first)) => stock::tell(&first.sku, &stock::Command::Reserve { route, may_wait }),
         };
-        self.draft.effect(request);
+        self.effect(request);
     }
 
     pub(super) fn reservation_not_held(&mut self, detail: String) {
@@ -49,24 +49,24 @@ impl Saga<'_> {
     }
 
     pub(super) fn keep_stock(&mut self) {
-        if self.draft.state.stock == StockTrack::Held {
+        if self.state.stock == StockTrack::Held {
             self.tell_stocks(&stock::Command::Keep(Owner::order(self.context.id)));
         }
     }
 
     pub(super) fn stock_backordered(&mut self, done: u16, sku: String) {
-        if self.draft.state.stock == StockTrack::Reserving && self.draft.state.is_asked_for(done, &sku) {
+        if self.state.stock == StockTrack::Reserving && self.state.is_asked_for(done, &sku) {
             self.emit(Fact::StockBackordered { done, sku });
         }
     }
 
     pub(super) fn backorder_served(&mut self, done: u16, sku: String) {
-        let waits = matches!(self.draft.state.stock, StockTrack::Reserving | StockTrack::Waiting);
-        if !waits || !self.draft.state.is_asked_for(done, &sku) {
+        let waits = matches!(self.state.stock, StockTrack::Reserving | StockTrack::Waiting);
+        if !waits || !self.state.is_asked_for(done, &sku) {
             return;
         }
         self.emit(Fact::BackorderServed { done, sku });
-        match self.draft.state.stock {
+        match self.state.stock {
             StockTrack::Reserving => self.reserve_from(done + 1),
             _ => self.begin_payment(),
         }
@@ -75,36 +75,36 @@ impl Saga<'_> {
     /// A customer who has to confirm the payment may never do so, and a timer then sends `due`. All other payments end by
     /// themselves.
     pub(super) fn await_customer(&mut self, due: &Command) {
-        if self.draft.state.payment != PaymentTrack::Authorizing {
+        if self.state.payment != PaymentTrack::Authorizing {
             return;
         }
         self.emit(Fact::PaymentActionRequired);
-        if let Some(at_ms) = self.draft.state.held_until_ms() {
-            self.draft.effect(Effect::schedule::<Order>(DUE_TIMER, at_ms, due));
+        if let Some(at_ms) = self.state.held_until_ms() {
+            self.effect(Effect::schedule::<Order>(DUE_TIMER, at_ms, due));
         }
     }
 
     /// The payment answers with `ReservationDue` if the customer has not confirmed it.
     pub(super) fn confirmation_due(&mut self) {
-        if self.draft.state.payment == PaymentTrack::RequiresAction {
+        if self.state.payment == PaymentTrack::RequiresAction {
             self.tell_payment(&payment::Command::ConfirmationDue);
         }
     }
 
     pub(super) fn payment_processing(&mut self) {
-        if self.draft.state.payment == PaymentTrack::RequiresAction {
+        if self.state.payment == PaymentTrack::RequiresAction {
             self.emit(Fact::PaymentProcessing);
         }
     }
 
     pub(super) fn reservation_due(&mut self) {
-        if self.draft.state.payment == PaymentTrack::RequiresAction {
+        if self.state.payment == PaymentTrack::RequiresAction {
             self.give_up(Ending::expired("the order was not paid in time"));
         }
     }
 }
 
-impl State {
+impl OrderState {
     /// Every leg is held.
     pub(super) fn reserved(&mut self, now_ms: u64) {
         self.stock = StockTrack::Held;

@@ -1,16 +1,28 @@
 //! Cancellations of a whole order, or of some of its units.
 
 use super::{
-    Action, Ending, Fact, Rejection, ReturnKind, Status, StockTrack, conflict::Conflict, fulfill::is_all, saga::Saga,
-    shipping::return_id,
+    Action, Ending, Fact, Rejection, ReturnKind, Status, StockTrack, conflict::Conflict, fulfill::is_all,
+    input::Cancellation, saga::Saga, shipping::return_id,
 };
 use crate::stock::Leg;
 
 impl Saga<'_> {
+    pub(super) fn cancel(&mut self, cancellation: Cancellation) -> Result<(), Rejection> {
+        let Cancellation { items, reason, restock, is_strict } = cancellation;
+        let before = self.state.goods_status();
+        if is_strict {
+            self.cancel_items(items, reason, restock)?;
+        } else {
+            self.cancel_or_resolve(reason)?;
+        }
+        self.announce_end_of_shipping(before);
+        Ok(())
+    }
+
     /// A cancel that is not strict. On an order that needs attention, it keeps the meanings that releases gave it.
-    pub(super) fn cancel(&mut self, reason: String) -> Result<(), Rejection> {
+    fn cancel_or_resolve(&mut self, reason: String) -> Result<(), Rejection> {
         self.may(Action::Cancel)?;
-        let state = &self.draft.state;
+        let state = &self.state;
         let is_stuck = state.shipping.returns.iter().any(|back| back.refund.is_stuck());
         let is_lost = state.has_lost_dispute() && state.dispute_attention().is_some();
         match state.status {
@@ -32,16 +44,16 @@ impl Saga<'_> {
     /// shipped, that cancels the order, and so refunds the shipping too.
     pub(super) fn cancel_items(&mut self, items: Vec<Leg>, reason: String, restock: bool) -> Result<(), Rejection> {
         self.may(Action::Cancel)?;
-        let from = self.draft.state.status;
-        let left = self.draft.state.left_to_fulfill();
+        let from = self.state.status;
+        let left = self.state.left_to_fulfill();
         let refusal = if items.is_empty() {
-            Rejection::IllegalTransition { action: Action::Cancel, from, allowed: self.draft.state.next() }
+            Rejection::IllegalTransition { action: Action::Cancel, from, allowed: self.state.next() }
         } else {
             Rejection::ItemsNotCancellable { from }
         };
         let items = self.choose(Action::Cancel, items, &left)?;
         let is_last = is_all(&items, &left);
-        match self.draft.state.goods_status() {
+        match self.state.goods_status() {
             status if status == Status::NeedsAttention || items.is_empty() => return Err(refusal),
             Status::PartiallyFulfilled => {}
             _ if is_last => {
@@ -52,7 +64,7 @@ impl Saga<'_> {
             _ => return Err(refusal),
         }
         self.check_count(is_last)?;
-        let (price, value) = self.draft.state.value_of(&items, ReturnKind::Cancellation, false)?;
+        let (price, value) = self.state.value_of(&items, ReturnKind::Cancellation, false)?;
         let value = self.after_chargeback(value)?;
         let owed = self.lower_due(value)?;
         let given = self.given_back(items, price, owed, Some(reason))?;
@@ -68,7 +80,7 @@ impl Saga<'_> {
 
     /// The cancellation of the rest is announced as `order.fulfilled`, so `order.updated` needs a fact of its own.
     pub(super) fn announce_end_of_shipping(&mut self, before: Status) {
-        if before == Status::PartiallyFulfilled && self.draft.state.goods_status() != before {
+        if before == Status::PartiallyFulfilled && self.state.goods_status() != before {
             self.emit(Fact::ShippingEnded);
         }
     }
@@ -76,20 +88,22 @@ impl Saga<'_> {
     /// Cancels the whole order at a client's request.
     fn unwind(&mut self, reason: String) {
         self.emit(Fact::CompensationStarted { ending: Ending::cancelled("requested", reason) });
-        if self.draft.state.has_lost_dispute() {
+        if self.state.has_lost_dispute() {
             self.emit(Fact::DisputeClosed);
         }
         // The reversal takes the place of the refunds that needed attention.
-        if self.draft.state.attention.is_some() {
+        if self.state.attention.is_some() {
             self.emit(Fact::CompensationResumed);
         }
     }
 
     /// The stocks treat the units like shipped ones.
     fn write_off(&mut self, items: &[Leg]) -> Result<(), Rejection> {
-        let state = &self.draft.state;
+        let state = &self.state;
         if !matches!(state.stock, StockTrack::Held | StockTrack::Committed) {
-            return Err(Conflict::WRITE_OFF.because("the order does not hold all of them; cancel it without `restock`"));
+            return Err(
+                Conflict::StockNotHeld.because("the order does not hold all of them; cancel it without `restock`")
+            );
         }
         self.clear_shelves(&return_id(self.context.id, state.shipping.returns.len()), items);
         self.emit(Fact::StockWrittenOff);

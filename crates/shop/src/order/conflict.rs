@@ -1,30 +1,37 @@
-//! Reasons for a 409. Programs match all variants of [`Rejection`], so these are texts of [`Rejection::Invalid`].
+//! The refusals of an order that [`super::Rejection`] has no variant for. `compat::order` converts them from and to it.
 
-use super::Rejection;
 use quorate_http::problem::{Code, Problem};
-use std::fmt::Display;
 
-/// A stable code for clients, and the start of the text.
-#[derive(Clone, Copy)]
-pub(super) struct Conflict(&'static str, &'static str);
+/// The kind of such a refusal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Conflict {
+    ActionNotPossible,
+    NothingDue,
+    MoreThanDue,
+    TooManyPayments,
+    FulfillmentNotUndoable,
+    StockNotHeld,
+    RedactedContact,
+    RedactedTracking,
+    NoFulfillment,
+    AmountCurrency,
+    RefundCurrency,
+}
 
 impl Conflict {
-    pub const ACTION: Self = Self("action-not-possible", "this action is not possible");
-    pub const NOT_DUE: Self = Self("nothing-due", "the order takes no payment");
-    pub const MORE_THAN_DUE: Self = Self("more-than-due", "the payment is more than is due");
-    pub const PAYMENTS: Self = Self("too-many-payments", "the order has too many payments");
-    pub const UNDO: Self = Self("fulfillment-not-undoable", "the shipment cannot be undone");
-    pub const WRITE_OFF: Self = Self("stock-not-held", "the units cannot be written off");
-    const ALL: [Self; 6] =
-        [Self::ACTION, Self::NOT_DUE, Self::MORE_THAN_DUE, Self::PAYMENTS, Self::UNDO, Self::WRITE_OFF];
-
-    pub fn because(self, why: impl Display) -> Rejection {
-        Rejection::Invalid { detail: format!("{}: {why}", self.1) }
-    }
-
-    /// `None` if the text is that of no conflict.
-    pub fn problem(detail: &str) -> Option<Problem> {
-        let Self(code, _) = Self::ALL.into_iter().find(|Self(_, start)| detail.starts_with(start))?;
-        Some(Problem::new(Code::Conflict, detail).with("reason", code.into()))
+    pub fn problem(self, detail: &str) -> Problem {
+        let reason = match self {
+            Self::ActionNotPossible => "action-not-possible",
+            Self::NothingDue => "nothing-due",
+            Self::MoreThanDue => "more-than-due",
+            Self::TooManyPayments => "too-many-payments",
+            Self::FulfillmentNotUndoable => "fulfillment-not-undoable",
+            Self::StockNotHeld => "stock-not-held",
+            Self::RedactedContact | Self::RedactedTracking => "redacted",
+            Self::NoFulfillment => return Problem::new(Code::NotFound, detail),
+            Self::AmountCurrency => return Problem::field(Code::ValidationFailed, "amount.currency", detail),
+            Self::RefundCurrency => return Problem::field(Code::ValidationFailed, "refund.currency", detail),
+        };
+        Problem::new(Code::Conflict, detail).with("reason", reason.into())
     }
 }

@@ -3,30 +3,23 @@
 //!
 //! The money that the bank takes back is the *chargeback*. It counts as the refund for units that come back or are
 //! cancelled. The shop refunds only what it has beyond the value of all that the customer keeps.
-//!
-//! `Later::dispute` has the text of an open dispute, or one of two codes for a lost one. A redaction keeps codes.
 
 use super::{
-    Command, Fact, PaymentTrack, Refund, Rejection, ReturnKind, State, Status, StockTrack, outside::REFUNDED,
+    Command, Fact, OrderState, PaymentTrack, Refund, Rejection, ReturnKind, Status, StockTrack, attention::Hold,
     saga::Saga, shipping::return_id,
 };
 
-const LOST: &str = "dispute_lost";
-/// Staff have closed the order after the loss.
-const CLOSED: &str = "dispute_lost_and_closed";
-/// Replicas of all versions must derive the same text.
-const LOST_ATTENTION: &str = "the dispute is lost, and the bank has taken the money back; cancel the order to close it";
 const STILL_OWED: &str = "the dispute has left the shop with money for goods that the customer does not have";
 
-impl State {
+impl OrderState {
     /// True if the customer's bank has taken the money back.
     pub(crate) fn has_lost_dispute(&self) -> bool {
-        matches!(self.later.dispute.as_deref(), Some(LOST | CLOSED))
+        matches!(self.hold, Some(Hold::Lost | Hold::Closed))
     }
 
     /// The minor units that the customer's bank has taken back.
     pub(crate) fn charged_back(&self) -> i64 {
-        if self.has_lost_dispute() { self.annex().charged_back.unwrap_or(self.total()) } else { 0 }
+        if self.has_lost_dispute() { self.books().charged_back.unwrap_or(self.total()) } else { 0 }
     }
 
     /// The minor units that the customer has got back neither from the shop nor from their bank.
@@ -40,31 +33,27 @@ impl State {
 
     /// The minor units that the shop has beyond the value of all that the customer keeps. It can be negative.
     pub(super) fn surplus(&self) -> Result<i64, Rejection> {
-        let (_, value) = self.value_given_back(&[], ReturnKind::Return, self.later.shipping_refund.is_some())?;
-        Ok(value - self.annex().withheld - self.shipping.refunds() - self.charged_back())
+        let (_, value) = self.value_given_back(&[], ReturnKind::Return, self.shipping_refund.is_some())?;
+        Ok(value - self.books().withheld - self.shipping.refunds() - self.charged_back())
     }
 
     /// The reason why a dispute needs attention.
     pub(super) fn dispute_attention(&self) -> Option<&str> {
-        match self.later.dispute.as_deref()? {
-            CLOSED => None,
-            LOST => Some(LOST_ATTENTION),
-            open => Some(open),
-        }
+        self.hold.as_ref()?.attention()
     }
 
     pub(super) fn lose_dispute(&mut self) {
-        self.later.dispute = Some(LOST.to_owned());
+        self.hold = Some(Hold::Lost);
         if self.ending.is_none() {
-            self.attention = Some(LOST_ATTENTION.to_owned());
+            self.attention = self.dispute_attention().map(Into::into);
             self.look_after_refunds();
         }
     }
 
     pub(super) fn close_dispute(&mut self) {
-        self.later.dispute = Some(CLOSED.to_owned());
+        self.hold = Some(Hold::Closed);
         let is_unresolved = self.ending.is_none() && self.payment == PaymentTrack::Unknown;
-        self.attention = is_unresolved.then(|| "the gateway does not report the outcome of a refund".to_owned());
+        self.attention = is_unresolved.then(|| "the gateway does not report the outcome of a refund".into());
         self.look_after_refunds();
     }
 }
@@ -72,13 +61,13 @@ impl State {
 impl Saga<'_> {
     /// An order that has ended ships nothing and keeps no money, so only its payment shows an open dispute.
     pub(super) fn dispute_changed(&mut self, attention: Option<String>) {
-        let state = &self.draft.state;
+        let state = &self.state;
         match (&state.ending, state.stock) {
             _ if state.has_lost_dispute() && attention.is_none() => self.dispute_won_late(),
             _ if state.has_lost_dispute() => {}
             (Some(_), _) => {}
-            (None, StockTrack::Committed) if state.later.dispute == attention => {}
-            (None, StockTrack::Committed) => self.change_hold(attention),
+            (None, StockTrack::Committed) if state.hold.is_none() && attention.is_none() => {}
+            (None, StockTrack::Committed) => self.change_hold(attention.map(Hold::Dispute)),
             // The dispute has overtaken the report of the capture.
             (None, _) => {
                 let (needs_attention, reason) = (attention.is_some(), attention.unwrap_or_default());
@@ -89,21 +78,21 @@ impl Saga<'_> {
 
     /// `amount` is the chargeback. The report of format 4 has none.
     pub(super) fn dispute_lost(&mut self, amount: Option<i64>, refunded: i64) {
-        let state = &self.draft.state;
+        let state = &self.state;
         if !state.is_charged() {
             return;
         }
         let before = state.charged_back();
         if let Some(Ok(amount)) = amount.map(|amount| self.money(amount))
-            && amount.amount() != state.annex().charged_back.unwrap_or(state.total())
+            && amount.amount() != state.books().charged_back.unwrap_or(state.total())
         {
             self.emit(Fact::ChargedBack { amount });
         }
-        if !self.draft.state.has_lost_dispute() {
+        if !self.state.has_lost_dispute() {
             self.emit(Fact::DisputeLost);
         }
         // The chargeback takes the place of refunds that the gateway has declined.
-        self.reduce_declined(self.draft.state.charged_back() - before);
+        self.reduce_declined(self.state.charged_back() - before);
         self.drop_needless_refunds();
         self.owe_surplus();
         self.follow_total(refunded, None);
@@ -111,10 +100,10 @@ impl Saga<'_> {
 
     /// Ends the hold of an order whose money has gone back. Nothing more is shipped.
     pub(super) fn close(&mut self, reason: String) -> Result<(), Rejection> {
-        if matches!(self.draft.state.goods_status(), Status::Confirmed | Status::PartiallyFulfilled) {
+        if matches!(self.state.goods_status(), Status::Confirmed | Status::PartiallyFulfilled) {
             self.cancel_items(Vec::new(), reason, true)?;
         }
-        if self.draft.state.has_lost_dispute() && self.draft.state.dispute_attention().is_some() {
+        if self.state.has_lost_dispute() && self.state.dispute_attention().is_some() {
             self.emit(Fact::DisputeClosed);
             if let Some(at) = self.return_at(|_, back| back.refund == Refund::Declined) {
                 let return_id = return_id(self.context.id, at);
@@ -126,13 +115,13 @@ impl Saga<'_> {
 
     /// The part of the value of a return or a cancellation that a chargeback does not cover.
     pub(super) fn after_chargeback(&self, value: i64) -> Result<i64, Rejection> {
-        let state = &self.draft.state;
+        let state = &self.state;
         Ok(if state.has_lost_dispute() { (value + state.surplus()?).min(value).max(0) } else { value })
     }
 
     /// Lets an order that is unwound need attention only while a chargeback leaves some of its money with the shop.
     pub(super) fn follow_chargeback(&mut self) {
-        let state = &self.draft.state;
+        let state = &self.state;
         match state.status {
             Status::NeedsAttention if state.is_paid_back_by_bank() => self.emit(Fact::CompensationResumed),
             Status::Cancelled | Status::Expired if state.has_lost_dispute() && state.unreturned() > 0 => {
@@ -143,16 +132,19 @@ impl Saga<'_> {
     }
 
     /// The end of a dispute does not release an order that was refunded in full.
-    fn change_hold(&mut self, attention: Option<String>) {
-        let state = &self.draft.state;
-        let attention = attention.or_else(|| state.is_refunded_before_shipping().then(|| REFUNDED.to_owned()));
-        if state.later.dispute != attention {
-            self.emit(Fact::DisputeChanged { attention });
+    fn change_hold(&mut self, hold: Option<Hold>) {
+        let hold = hold.or_else(|| self.state.is_refunded_before_shipping().then_some(Hold::Refunded));
+        if self.state.hold != hold {
+            self.set_hold(hold);
         }
     }
 
+    pub(super) fn set_hold(&mut self, hold: Option<Hold>) {
+        self.emit(Fact::DisputeChanged { attention: hold.map(String::from) });
+    }
+
     fn owe_surplus(&mut self) {
-        let state = &self.draft.state;
+        let state = &self.state;
         let owed = state.surplus().unwrap_or(0).min(state.refundable());
         if owed > 0
             && let Ok(refund) = self.money(owed)
@@ -163,7 +155,7 @@ impl Saga<'_> {
 
     /// Lets an order that is being unwound go on without its refund. Returns true if the payment needs nothing more.
     pub(super) fn skip_reversal(&mut self) -> bool {
-        let state = &self.draft.state;
+        let state = &self.state;
         if !state.is_paid_back_by_bank() || state.payment == PaymentTrack::Reversing || state.shipping.is_refunding() {
             return false;
         }
@@ -177,7 +169,7 @@ impl Saga<'_> {
     fn dispute_won_late(&mut self) {
         self.change_hold(None);
         self.owe_surplus();
-        let state = &self.draft.state;
+        let state = &self.state;
         if state.ending.is_some()
             && state.status != Status::NeedsAttention
             && state.payment != PaymentTrack::Reversing

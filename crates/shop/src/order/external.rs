@@ -7,7 +7,7 @@
 //! A return or a cancellation lowers what is due. Only the rest of its value is owed to the customer. The shop cannot pay
 //! that, so the order needs attention until staff have.
 
-use super::{Fact, PaymentTrack, Rejection, Reversal, State, StockTrack, conflict::Conflict, saga::Saga};
+use super::{Fact, OrderState, PaymentTrack, Rejection, Reversal, StockTrack, conflict::Conflict, saga::Saga};
 use crate::Money;
 use serde::{Deserialize, Serialize};
 
@@ -16,23 +16,22 @@ pub(crate) const PAYMENTS_MAX: usize = 100;
 pub(super) const OWED: &str = "the customer is owed money; pay it back, and record that with `refunded_outside`";
 
 /// Money that has arrived outside the gateway.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Receipt {
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Receipt {
     pub amount: Money,
     pub reference: Option<String>,
     pub at_ms: u64,
 }
 
-impl State {
+impl OrderState {
     pub(super) fn is_external(&self) -> bool {
-        self.annex().terms.is_external
+        self.books().terms.is_external
     }
 
     /// The minor units that the customer of a confirmed order has paid.
     pub(super) fn paid(&self) -> i64 {
-        let annex = self.annex();
-        if annex.terms.is_external {
-            annex.receipts.iter().map(|receipt| receipt.amount.amount()).sum()
+        if self.is_external() {
+            self.books().receipts.iter().map(|receipt| receipt.amount.amount()).sum()
         } else {
             self.total()
         }
@@ -40,7 +39,7 @@ impl State {
 
     /// The minor units that the customer still has to pay outside the gateway.
     pub(super) fn due(&self) -> i64 {
-        if self.ending.is_some() { 0 } else { self.total() - self.annex().waived - self.paid() }
+        if self.ending.is_some() { 0 } else { self.total() - self.books().waived - self.paid() }
     }
 
     /// The API shows `Pending` as `due` once the order is confirmed.
@@ -58,20 +57,20 @@ impl State {
 
 impl Saga<'_> {
     pub(super) fn record_payment(&mut self, amount: Money, reference: Option<String>) -> Result<(), Rejection> {
-        let state = &self.draft.state;
+        let state = &self.state;
         if !state.is_external() {
-            return Err(Conflict::NOT_DUE.because("it is paid through the gateway"));
+            return Err(Conflict::NothingDue.because("it is paid through the gateway"));
         }
         if state.stock != StockTrack::Committed || state.ending.is_some() {
-            return Err(Conflict::NOT_DUE.because(format!("it is {}", state.status)));
+            return Err(Conflict::NothingDue.because(format!("it is {}", state.status)));
         }
         self.check_currency(amount)?;
         let due = self.money(state.due())?;
         if amount.amount() > due.amount() {
-            return Err(Conflict::MORE_THAN_DUE.because(format!("{due} are left to pay")));
+            return Err(Conflict::MoreThanDue.because(format!("{due} are left to pay")));
         }
-        if amount != due && state.annex().receipts.len() + 1 >= PAYMENTS_MAX {
-            return Err(Conflict::PAYMENTS.because(format!("record the remaining {due} as one payment")));
+        if amount != due && state.books().receipts.len() + 1 >= PAYMENTS_MAX {
+            return Err(Conflict::TooManyPayments.because(format!("record the remaining {due} as one payment")));
         }
         if amount.amount() > 0 {
             self.emit(Fact::PaymentRecorded { amount, reference });
@@ -81,7 +80,7 @@ impl Saga<'_> {
 
     /// Takes the value of a return or a cancellation off the amount due. Returns the rest of that value.
     pub(super) fn lower_due(&mut self, value: i64) -> Result<i64, Rejection> {
-        let amount = self.money(value.min(self.draft.state.due()))?;
+        let amount = self.money(value.min(self.state.due()))?;
         if amount.amount() > 0 {
             self.emit(Fact::DueLowered { amount });
         }
@@ -90,7 +89,7 @@ impl Saga<'_> {
 
     /// Ends an order that is being unwound, once its stock is back and its customer is owed nothing.
     pub(super) fn end_external(&mut self) {
-        let state = &self.draft.state;
+        let state = &self.state;
         if state.stock != StockTrack::Clear || state.is_restocking() {
             return;
         }

@@ -25,18 +25,20 @@
 
 pub(crate) mod additions;
 mod amounts;
-mod annex;
+pub(crate) mod attention;
 mod backorder;
 mod batching;
 pub(crate) mod body;
+pub(crate) mod books;
 mod cancel;
-mod conflict;
+pub(crate) mod conflict;
 mod contact;
 mod dispute;
 mod events;
 pub(crate) mod external;
 mod extras;
 mod fulfill;
+pub(crate) mod input;
 pub(crate) mod lists;
 mod messages;
 mod outside;
@@ -58,7 +60,10 @@ mod stream;
 pub(crate) mod terms;
 mod view;
 
-pub use crate::compat::orders::{CancelOrder, PlaceItem, PlaceOrder, ReturnOrder};
+pub use crate::compat::{
+    order::{Later, State},
+    orders::{CancelOrder, PlaceItem, PlaceOrder, ReturnOrder},
+};
 pub use amounts::{Adjustment, AdjustmentForm, AdjustmentKind, On};
 pub use contact::{Address, Contact};
 pub(crate) use events::fact_json;
@@ -75,7 +80,8 @@ pub use request::{
 };
 pub use resolve::Resolution;
 pub use shipping::{FULFILLMENTS_MAX, Fulfillment, Line, RETURNS_MAX, Refund, Return, ReturnKind, Shipping};
-pub use state::{Details, Later, PaymentTrack, Reservation, ReservationStatus, State, StockTrack};
+pub(crate) use state::OrderState;
+pub use state::{Details, PaymentTrack, Reservation, ReservationStatus, StockTrack};
 pub use status::{Action, Status};
 pub use view::{FulfillmentStatus, FulfillmentView, OrderView, ParcelItem, RefundView, ReservationView, ReturnView};
 
@@ -106,11 +112,13 @@ impl Entity for Order {
     }
 
     fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Self> {
-        saga::decide(state, command, context)
+        saga::decide(OrderState::of(state), command.into(), context)
     }
 
     fn evolve(state: &mut State, event: &Event) {
-        state.apply(event);
+        let mut order = OrderState::from(std::mem::take(state));
+        order.apply(event);
+        *state = order.into();
     }
 
     fn is_in_progress(state: &State) -> bool {

@@ -9,13 +9,10 @@
 //! The payment's reports arrive in the order of sending (TELLS-IN-ORDER), so the sum in the latest one is the right one.
 
 use super::{
-    Fact, PaymentTrack, Refund, Return, ReturnKind, Reversal, State, Status, StockTrack, saga::Saga,
-    setbacks::failed_late, shipping::return_id,
+    Fact, OrderState, PaymentTrack, Refund, Return, ReturnKind, Reversal, Status, StockTrack, attention::Hold,
+    saga::Saga, setbacks::failed_late, shipping::return_id,
 };
 use serde::{Deserialize, Serialize};
-
-/// Holds an order as the text of an open dispute does, so older nodes can read it. Stored orders have this very text.
-pub(super) const REFUNDED: &str = "the payment was refunded in full at the gateway, but units are left to ship";
 
 /// A change of a payment's refunds that its order did not request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,7 +53,7 @@ impl Return {
     }
 }
 
-impl State {
+impl OrderState {
     /// True if the order has taken the money of its payment, or may have.
     pub(crate) fn is_charged(&self) -> bool {
         use PaymentTrack::{AuthorizationExpired, Declined, NotRequired, Pending, Voided};
@@ -72,7 +69,7 @@ impl State {
     }
 
     pub(super) fn is_held_as_refunded(&self) -> bool {
-        self.ending.is_none() && self.later.dispute.as_deref() == Some(REFUNDED)
+        self.ending.is_none() && self.hold == Some(Hold::Refunded)
     }
 
     pub(super) fn note_outside(&mut self, reference: &str, amount: i64, at_ms: u64) {
@@ -107,7 +104,7 @@ impl State {
 
 impl Saga<'_> {
     pub(super) fn refund_changed(&mut self, change: RefundChange, refunded: i64) {
-        if !self.draft.state.is_charged() {
+        if !self.state.is_charged() {
             // The payment repeats its reports if this order takes its charge later.
             return;
         }
@@ -134,28 +131,28 @@ impl Saga<'_> {
     }
 
     pub(super) fn hold_if_refunded(&mut self) {
-        if self.draft.state.later.dispute.is_none() && self.draft.state.is_refunded_before_shipping() {
-            self.emit(Fact::DisputeChanged { attention: Some(REFUNDED.to_owned()) });
+        if self.state.hold.is_none() && self.state.is_refunded_before_shipping() {
+            self.set_hold(Some(Hold::Refunded));
         }
     }
 
     /// Ends that hold if the refund has failed, or if nothing is left to ship.
     pub(super) fn release_needless_hold(&mut self) {
-        if self.draft.state.is_held_as_refunded() && !self.draft.state.is_refunded_before_shipping() {
-            self.emit(Fact::DisputeChanged { attention: None });
+        if self.state.is_held_as_refunded() && !self.state.is_refunded_before_shipping() {
+            self.set_hold(None);
         }
     }
 
     /// Reduces the declined refunds to what can still be refunded.
     pub(super) fn drop_needless_refunds(&mut self) {
-        let state = &self.draft.state;
+        let state = &self.state;
         let excess = state.shipping.refunds() + state.charged_back() - state.total();
         self.reduce_declined(excess);
     }
 
     /// Takes the payment's sum of refunds for an order that is unwound. Its list does not have the refunds of reversals.
     pub(super) fn follow_total(&mut self, refunded: i64, failure: Option<&str>) {
-        let state = &self.draft.state;
+        let state = &self.state;
         match (state.payment, failure) {
             _ if state.ending.is_none() => {}
             (PaymentTrack::Refunded | PaymentTrack::Unknown, Some(reason)) => {
@@ -171,7 +168,7 @@ impl Saga<'_> {
     }
 
     fn refunded_outside(&mut self, reference: String, amount: i64) {
-        let state = &self.draft.state;
+        let state = &self.state;
         let is_known = state.shipping.returns.iter().any(|back| back.has_reference(&reference));
         let Ok(refund) = self.money(amount.min(state.total() - state.shipping.refunded())) else { return };
         if !is_known {
@@ -182,7 +179,7 @@ impl Saga<'_> {
 
     fn outside_refund_failed(&mut self, reference: &str, reason: &str) {
         let Some(at) = self.return_at(|_, back| back.has_reference(reference) && back.amount > 0) else { return };
-        let state = &self.draft.state;
+        let state = &self.state;
         let (Ok(refund), Ok(nothing)) = (self.money(state.shipping.returns[at].amount), self.money(0)) else { return };
         // The order's own refunds may be smaller because of this one. The customer is then owed its amount.
         let is_owed = state.ending.is_none() && !state.shipping.returns.iter().all(Return::is_outside);
@@ -197,7 +194,7 @@ impl Saga<'_> {
         while amount > 0
             && let Some(at) = self.return_at(|_, back| back.refund == Refund::Declined && back.amount > 0)
         {
-            let owed = self.draft.state.shipping.returns[at].amount;
+            let owed = self.state.shipping.returns[at].amount;
             let Ok(refund) = self.money(owed - amount.min(owed)) else { return };
             self.emit(Fact::RefundReduced { return_id: return_id(self.context.id, at), refund });
             amount -= owed;

@@ -5,8 +5,8 @@
 //! cancelled and refunded.
 
 use super::{
-    Action, Command, Contact, Details, Ending, Event, Extras, Fact, Order, Rejection, State, Status, StockTrack,
-    saga::Saga, shipping::fulfillment_id,
+    Action, Command, Contact, Details, Ending, Event, Extras, Fact, Order, OrderState, Rejection, State, Status,
+    StockTrack, attention::Hold, saga::Saga, shipping::fulfillment_id,
 };
 use crate::{
     erasure::{Personal, REDACTED, redact_reason},
@@ -16,12 +16,8 @@ use crate::{
 use quorate_entity::Effect;
 use std::sync::Arc;
 
-/// The rejection of an update.
-pub(super) const NO_UPDATES: &str = "the order is redacted, and takes no contact or metadata";
-/// The rejection of a new tracking number.
-pub(super) const NO_TRACKING: &str = "the order is redacted, and takes no tracking numbers";
 /// The code of a cancellation by a client, and its text if the client gives none.
-const REQUESTED: &str = "requested";
+pub(super) const REQUESTED: &str = "requested";
 
 impl Folded for Order {
     fn timeline(event: &Event) -> Option<&Timeline> {
@@ -38,14 +34,7 @@ impl Personal for Order {
     }
 
     fn obstacle(state: &State) -> Option<&'static str> {
-        match state.status {
-            Status::Backordered => Some("the order waits for stock"),
-            Status::NeedsAttention => Some("the order needs attention"),
-            status if !status.is_settled() => Some("the order waits for its stock or its payment"),
-            _ if state.shipping.is_refunding() || state.is_restocking() => Some("a return or refund is in progress"),
-            _ if state.due() > 0 => Some("the order waits for its payment"),
-            _ => None,
-        }
+        OrderState::of(state).obstacle()
     }
 
     fn redact_event(event: &mut Event) {
@@ -59,54 +48,70 @@ impl Personal for Order {
 
 impl Saga<'_> {
     pub(super) fn redact(&mut self, timeline: Timeline) -> Result<(), Rejection> {
-        if self.draft.state.later.redacted_at_ms.is_some() {
+        if self.state.redacted_at_ms.is_some() {
             return Ok(());
         }
         self.require_settled()?;
-        let mut state = Box::new(self.draft.state.clone());
+        let mut state = self.state.clone();
         state.redact(self.context.now_ms);
-        self.emit(Fact::Redacted { timeline, state });
-        self.draft.effect(Effect::forget_history());
+        self.emit(Fact::Redacted { timeline, state: Box::new(state.into()) });
+        self.effect(Effect::forget_history());
         Ok(())
     }
 
     pub(super) fn delete(&mut self) -> Result<(), Rejection> {
-        if self.draft.state.details.is_none() {
+        if self.state.details.is_none() {
             return Ok(());
         }
         self.require_settled()?;
         // The unshipped units of a stock are the sum of those of its orders.
-        let state = &self.draft.state;
+        let state = &self.state;
         let left = if state.stock == StockTrack::Committed { state.left_to_fulfill() } else { Vec::new() };
         let unshipped = self.choose(Action::Fulfill, Vec::new(), &left)?;
         let parcel = fulfillment_id(self.context.id, state.shipping.fulfillments.len());
         self.clear_shelves(&parcel, &unshipped);
-        self.draft.effect(Effect::erase());
+        self.effect(Effect::erase());
         Ok(())
     }
 
     fn require_settled(&self) -> Result<(), Rejection> {
-        match Order::obstacle(&self.draft.state) {
+        match self.state.obstacle() {
             Some(obstacle) => Err(Rejection::Invalid { detail: obstacle.to_owned() }),
             None => Ok(()),
         }
     }
 }
 
-impl State {
+impl OrderState {
+    /// The reason why the order still needs its personal data.
+    fn obstacle(&self) -> Option<&'static str> {
+        match self.status {
+            Status::Backordered => Some("the order waits for stock"),
+            Status::NeedsAttention => Some("the order needs attention"),
+            status if !status.is_settled() => Some("the order waits for its stock or its payment"),
+            _ if self.shipping.is_refunding() || self.is_restocking() => Some("a return or refund is in progress"),
+            _ if self.due() > 0 => Some("the order waits for its payment"),
+            _ => None,
+        }
+    }
+
     fn redact(&mut self, now_ms: u64) {
         self.details.iter_mut().for_each(redact_details);
-        self.later.extras.iter_mut().for_each(redact_extras);
+        self.extras.iter_mut().for_each(redact_extras);
         self.ending.iter_mut().for_each(Ending::redact);
-        self.attention.iter_mut().for_each(redact_reason);
-        self.later.dispute.iter_mut().for_each(redact_reason);
+        self.attention.iter_mut().for_each(|attention| redact_reason(&mut attention.text));
+        self.hold = self.hold.take().map(|hold| {
+            let mut text = String::from(hold);
+            redact_reason(&mut text);
+            Hold::from(text)
+        });
         self.shipping.fulfillments.iter_mut().for_each(|parcel| parcel.tracking = None);
         self.shipping.returns.iter_mut().filter(|back| !back.is_outside()).for_each(|back| back.reason = None);
-        if self.has_annex() {
-            self.change_annex(|annex| annex.receipts.iter_mut().for_each(|receipt| receipt.reference = None));
+        if let Some(books) = &mut self.books {
+            books.receipts.iter_mut().for_each(|receipt| receipt.reference = None);
         }
         self.updated_at_ms = now_ms;
-        self.later.redacted_at_ms = Some(now_ms);
+        self.redacted_at_ms = Some(now_ms);
     }
 }
 

@@ -1,6 +1,9 @@
 //! The ways out of `needs_attention`. Each action has one meaning, and an order that needs attention has at least one.
 
-use super::{Fact, Refund, Rejection, Reversal, State, Status, conflict::Conflict, saga::Saga, shipping::return_id};
+use super::{
+    Fact, OrderState, Refund, Rejection, Reversal, Status, attention::Cause, conflict::Conflict, saga::Saga,
+    shipping::return_id,
+};
 use crate::{Money, payment};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -21,7 +24,7 @@ pub enum Resolution {
     RefundedOutside,
 }
 
-impl State {
+impl OrderState {
     /// The actions that are possible now.
     pub(crate) fn resolutions(&self) -> Vec<Resolution> {
         if self.status != Status::NeedsAttention {
@@ -31,17 +34,18 @@ impl State {
         let is_unwound = self.ending.is_some();
         let is_held = !is_unwound && self.dispute_attention().is_some();
         // The gateway may still make a refund whose outcome is unknown, so staff must not pay it, too.
-        let is_unknown = has_refund(Refund::Unresolved)
-            || is_unwound && self.attention.as_ref().is_some_and(|text| text.starts_with(payment::NO_OUTCOME));
+        let is_unknown = has_refund(Refund::Unresolved) || is_unwound && self.has_cause(Cause::UnknownOutcome);
         let is_owed = is_unwound || has_refund(Refund::Declined);
         // The bank may still pay the customer, too.
-        let is_disputed =
-            !self.has_lost_dispute() && self.attention.as_ref().is_some_and(|text| text.contains(payment::DISPUTED));
+        let is_disputed = !self.has_lost_dispute() && self.has_cause(Cause::Disputed);
         let all = [
             (Resolution::Retry, (is_owed || is_unknown) && !self.is_external()),
             (Resolution::Acknowledge, is_held && !self.has_lost_dispute()),
             (Resolution::Close, is_held && (self.has_lost_dispute() || self.is_held_as_refunded())),
-            (Resolution::RefundedOutside, is_owed && !is_unknown && !is_disputed && !self.has_declined_void()),
+            (
+                Resolution::RefundedOutside,
+                is_owed && !is_unknown && !is_disputed && !self.has_cause(Cause::VoidDeclined),
+            ),
         ];
         all.into_iter().filter(|(_, is_possible)| *is_possible).map(|(action, _)| action).collect()
     }
@@ -49,19 +53,18 @@ impl State {
     /// The minor units that an order which needs attention should have paid back, and has not.
     pub(super) fn owed(&self) -> i64 {
         match self.ending {
-            Some(_) if self.has_declined_void() => 0,
+            Some(_) if self.has_cause(Cause::VoidDeclined) => 0,
             Some(_) => self.unreturned(),
             None => self.shipping.returns.iter().filter(|back| back.refund.is_stuck()).map(|back| back.amount).sum(),
         }
     }
 
-    /// The money is then still held on the card, and the shop has none of it.
-    fn has_declined_void(&self) -> bool {
-        self.attention.as_ref().is_some_and(|text| text.starts_with(payment::VOID_DECLINED))
+    pub(super) fn has_cause(&self, cause: Cause) -> bool {
+        self.attention.as_ref().is_some_and(|attention| attention.cause == cause)
     }
 
     /// The minor units that a request gives back if it leads to the state `after`.
-    pub(super) fn refund_until(&self, after: &State, is_retry: bool) -> i64 {
+    pub(super) fn refund_until(&self, after: &OrderState, is_retry: bool) -> i64 {
         // The cancellation of the whole order also makes the refunds that have failed.
         let is_unwound = self.ending.is_none() && after.ending.is_some();
         self.refundable() - after.refundable() + if is_retry || is_unwound { self.owed() } else { 0 }
@@ -70,33 +73,35 @@ impl State {
 
 impl Saga<'_> {
     pub(super) fn resolve(&mut self, action: Resolution) -> Result<(), Rejection> {
-        let state = &self.draft.state;
+        let state = &self.state;
         let possible = state.resolutions();
         if possible.is_empty() {
-            return Err(Conflict::ACTION.because(format!("the order is {}, and needs no attention", state.status)));
+            return Err(
+                Conflict::ActionNotPossible.because(format!("the order is {}, and needs no attention", state.status))
+            );
         }
         if !possible.contains(&action) {
-            return Err(Conflict::ACTION.because(format!("the order's `actions` are {}", json!(possible))));
+            return Err(Conflict::ActionNotPossible.because(format!("the order's `actions` are {}", json!(possible))));
         }
+        let before = state.goods_status();
         match action {
             Resolution::Retry if state.ending.is_some() => self.emit(Fact::CompensationResumed),
             Resolution::Retry => self.retry_refunds(),
-            Resolution::Acknowledge if state.is_held_as_refunded() => {
-                self.emit(Fact::DisputeChanged { attention: None });
-            }
+            Resolution::Acknowledge if state.is_held_as_refunded() => self.set_hold(None),
             Resolution::Acknowledge => self.dispute_changed(None),
             Resolution::Close => self.close("requested".to_owned())?,
             Resolution::RefundedOutside => self.record_repayment()?,
         }
+        self.announce_end_of_shipping(before);
         Ok(())
     }
 
     /// The payment must know of the money, because a later cancellation refunds all that the payment has left.
     fn record_repayment(&mut self) -> Result<(), Rejection> {
-        let refund = self.money(self.draft.state.owed())?;
-        let is_external = self.draft.state.is_external();
+        let refund = self.money(self.state.owed())?;
+        let is_external = self.state.is_external();
         self.emit(Fact::RefundedOutside { refund });
-        if self.draft.state.ending.is_some() {
+        if self.state.ending.is_some() {
             self.emit(Fact::CompensationResumed);
             if is_external {
                 self.emit(Fact::PaymentReversed { outcome: Reversal::Refunded });
@@ -112,7 +117,7 @@ impl Saga<'_> {
                 self.emit(Fact::ReturnRefunded { return_id });
             } else {
                 self.emit(Fact::RefundRetried { return_id: return_id.clone() });
-                let back = &self.draft.state.shipping.returns[at];
+                let back = &self.state.shipping.returns[at];
                 self.report_repayment(Some(back.refund_id(&return_id)), self.money(back.amount)?);
             }
         }

@@ -11,8 +11,8 @@
 //! with it its gateway key.
 
 use super::{
-    Action, Fact, GivenBack, RETURNS_MAX, Refund, RefundOutcome, Rejection, ReturnKind, ReturnTerms, fulfill::is_all,
-    saga::Saga, shipping::return_id,
+    Action, Fact, GivenBack, RETURNS_MAX, Refund, RefundOutcome, Rejection, ReturnKind, ReturnTerms,
+    conflict::Conflict, fulfill::is_all, saga::Saga, shipping::return_id,
 };
 use crate::{
     Money, payment,
@@ -21,11 +21,6 @@ use crate::{
         batch::{LEGS_MIN, Work},
     },
 };
-
-/// The start of the rejection of a refund in another currency. Replies are stored, and older nodes know no variant for it.
-pub(super) const OTHER_CURRENCY: &str = "the order is in";
-/// The same for the `refund` of a return.
-pub(super) const REFUND_CURRENCY: &str = "the refund must be in";
 
 impl Saga<'_> {
     pub(super) fn take_back(
@@ -36,16 +31,16 @@ impl Saga<'_> {
         chosen: Option<Money>,
     ) -> Result<(), Rejection> {
         self.may(Action::Return)?;
-        let left = self.draft.state.left_to_return();
+        let left = self.state.left_to_return();
         let items = self.choose(Action::Return, items, &left)?;
         if items.is_empty() {
             // All that was shipped so far has come back already.
-            let (from, allowed) = (self.draft.state.status, self.draft.state.next());
+            let (from, allowed) = (self.state.status, self.state.next());
             return Err(Rejection::IllegalTransition { action: Action::Return, from, allowed });
         }
         self.check_count(is_all(&items, &left))?;
-        terms.refund_shipping &= self.draft.state.later.shipping_refund.is_none();
-        let (price, value) = self.draft.state.value_of(&items, ReturnKind::Return, terms.refund_shipping)?;
+        terms.refund_shipping &= self.state.shipping_refund.is_none();
+        let (price, value) = self.state.value_of(&items, ReturnKind::Return, terms.refund_shipping)?;
         let value = match chosen {
             Some(chosen) => self.choose_refund(chosen, value)?,
             None => self.after_chargeback(value)?,
@@ -64,9 +59,9 @@ impl Saga<'_> {
 
     /// Checks and records a refund that replaces the computed one. Returns its minor units.
     fn choose_refund(&mut self, asked: Money, computed: i64) -> Result<i64, Rejection> {
-        let left = self.money(self.draft.state.due() + self.draft.state.left_to_refund())?;
+        let left = self.money(self.state.due() + self.state.left_to_refund())?;
         if asked.currency() != left.currency() {
-            return Err(Rejection::Invalid { detail: format!("{REFUND_CURRENCY} {}", left.currency()) });
+            return Err(Conflict::RefundCurrency.because(left.currency()));
         }
         if asked.amount() > left.amount() {
             return Err(Rejection::MoreThanPaid { asked, left });
@@ -79,7 +74,7 @@ impl Saga<'_> {
     pub(super) fn check_currency(&self, amount: Money) -> Result<(), Rejection> {
         let currency = self.money(0)?.currency();
         if amount.currency() != currency {
-            return Err(Rejection::Invalid { detail: format!("{OTHER_CURRENCY} {currency}") });
+            return Err(Conflict::AmountCurrency.because(currency));
         }
         Ok(())
     }
@@ -87,7 +82,7 @@ impl Saga<'_> {
     /// Refunds an amount without a return.
     pub(super) fn refund(&mut self, amount: Option<Money>, reason: Option<String>) -> Result<(), Rejection> {
         self.may(Action::Refund)?;
-        let left = self.money(self.draft.state.left_to_refund())?;
+        let left = self.money(self.state.left_to_refund())?;
         let asked = amount.unwrap_or(left);
         self.check_currency(asked)?;
         if asked.amount() == 0 || asked.amount() > left.amount() {
@@ -101,7 +96,7 @@ impl Saga<'_> {
 
     /// The limit never keeps a customer from the rest of their goods or money.
     pub(super) fn check_count(&self, is_last: bool) -> Result<(), Rejection> {
-        match is_last || self.draft.state.shipping.returns.len() < RETURNS_MAX {
+        match is_last || self.state.shipping.returns.len() < RETURNS_MAX {
             true => Ok(()),
             false => Err(Rejection::TooManyReturns { max: RETURNS_MAX }),
         }
@@ -114,7 +109,7 @@ impl Saga<'_> {
         paid: i64,
         reason: Option<String>,
     ) -> Result<GivenBack, Rejection> {
-        let state = &self.draft.state;
+        let state = &self.state;
         // Money that was refunded without a return is not refunded again.
         let refund = self.money(paid.min(state.left_to_refund()))?;
         Ok(GivenBack {
@@ -134,14 +129,14 @@ impl Saga<'_> {
     /// Like [`Self::refund_for`], and also puts the items back into stock.
     pub(super) fn restock_and_refund(&mut self, given: GivenBack, fact: impl FnOnce(GivenBack) -> Fact) {
         let return_id = given.return_id.clone();
-        let legs = self.draft.state.with_stock(&given.items);
+        let legs = self.state.with_stock(&given.items);
         let Some(first) = legs.first().map(|leg| leg.sku.clone()) else {
             self.refund_for(fact(given));
             return self.emit(Fact::ReturnRestocked { return_id });
         };
         let restock = Restock { order_id: self.context.id.to_owned(), return_id, legs };
-        if restock.legs.len() >= LEGS_MIN && self.draft.state.is_batched() {
-            self.draft.effect(Work::Restock(restock).begin());
+        if restock.legs.len() >= LEGS_MIN && self.state.is_batched() {
+            self.effect(Work::Restock(restock).begin());
         } else {
             self.tell_stock(first, &stock::Command::Restock(restock));
         }
@@ -150,7 +145,7 @@ impl Saga<'_> {
 
     /// Records that the customer is owed money. It is refunded only when staff say so.
     pub(super) fn owe(&mut self, refund: Money, reason: String) {
-        let return_id = return_id(self.context.id, self.draft.state.shipping.returns.len());
+        let return_id = return_id(self.context.id, self.state.shipping.returns.len());
         let given = GivenBack { return_id: return_id.clone(), items: Vec::new(), price: 0, refund, reason: None };
         self.emit(Fact::RefundRequested(given));
         self.emit(Fact::RefundDeclined { return_id, reason });
@@ -158,13 +153,13 @@ impl Saga<'_> {
 
     /// Records a new return, cancellation or refund, and requests its money.
     pub(super) fn refund_for(&mut self, fact: Fact) {
-        let at = self.draft.state.shipping.returns.len();
+        let at = self.state.shipping.returns.len();
         self.emit(fact);
         self.ask_for_refund(at);
     }
 
     pub(super) fn return_restocked(&mut self, return_id: String) {
-        if self.return_at(|id, _| *id == return_id).is_some_and(|at| !self.draft.state.shipping.returns[at].restocked) {
+        if self.return_at(|id, _| *id == return_id).is_some_and(|at| !self.state.shipping.returns[at].restocked) {
             self.emit(Fact::ReturnRestocked { return_id });
         }
     }
@@ -173,10 +168,10 @@ impl Saga<'_> {
     pub(super) fn refund_settled(&mut self, refund_id: &str, outcome: RefundOutcome) {
         let Some(at) = self.return_at(|id, back| back.refund_id(id) == refund_id) else { return };
         let return_id = return_id(self.context.id, at);
-        match (self.draft.state.shipping.returns[at].refund, outcome) {
+        match (self.state.shipping.returns[at].refund, outcome) {
             (Refund::Succeeded | Refund::Declined, _) | (Refund::Unresolved, RefundOutcome::Unresolved { .. }) => {}
             (_, RefundOutcome::Succeeded) => {
-                let state = &self.draft.state;
+                let state = &self.state;
                 let (is_final, refunded) =
                     (state.has_lost_dispute(), state.refunded() + state.shipping.returns[at].amount);
                 self.emit(Fact::ReturnRefunded { return_id });
@@ -188,7 +183,7 @@ impl Saga<'_> {
             (_, RefundOutcome::Declined { reason }) => {
                 self.emit(Fact::RefundDeclined { return_id, reason });
                 // A chargeback that has overtaken this answer takes the place of the refund.
-                let state = &self.draft.state;
+                let state = &self.state;
                 let covered = state.charged_back().min(-state.surplus().unwrap_or(0));
                 self.reduce_declined(covered.min(state.shipping.returns[at].amount));
                 self.drop_needless_refunds();
@@ -199,8 +194,8 @@ impl Saga<'_> {
 
     /// Retries every refund that is declined or unresolved.
     pub(super) fn retry_refunds(&mut self) {
-        for at in 0..self.draft.state.shipping.returns.len() {
-            if self.draft.state.shipping.returns[at].refund.is_stuck() {
+        for at in 0..self.state.shipping.returns.len() {
+            if self.state.shipping.returns[at].refund.is_stuck() {
                 self.emit(Fact::RefundRetried { return_id: return_id(self.context.id, at) });
                 self.ask_for_refund(at);
             }
@@ -208,9 +203,9 @@ impl Saga<'_> {
     }
 
     fn ask_for_refund(&mut self, at: usize) {
-        let (Some(back), Some(details)) = (self.draft.state.shipping.returns.get(at), self.details()) else { return };
+        let (Some(back), Some(details)) = (self.state.shipping.returns.get(at), self.details()) else { return };
         let Ok(amount) = Money::new(back.amount, details.total.currency()) else { return };
-        if back.refund == Refund::Pending && self.draft.state.is_external() {
+        if back.refund == Refund::Pending && self.state.is_external() {
             self.emit(Fact::RefundOwed { return_id: return_id(self.context.id, at) });
         } else if back.refund == Refund::Pending {
             let refund_id = back.refund_id(&return_id(self.context.id, at));
@@ -220,7 +215,7 @@ impl Saga<'_> {
     }
 
     pub(super) fn return_at(&self, is_meant: impl Fn(&String, &super::Return) -> bool) -> Option<usize> {
-        let mut all = self.draft.state.shipping.returns.iter().enumerate();
+        let mut all = self.state.shipping.returns.iter().enumerate();
         all.find(|(at, back)| is_meant(&return_id(self.context.id, *at), back)).map(|(at, _)| at)
     }
 }

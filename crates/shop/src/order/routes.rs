@@ -1,14 +1,11 @@
 //! `/v1/orders`.
 
 use super::{
-    batching,
+    OrderState, batching,
     body::OrderBody,
     conflict::Conflict,
     events::Events,
-    fulfill::NO_FULFILLMENT,
-    redaction::{NO_TRACKING, NO_UPDATES},
     resolve::Resolution,
-    returns::{OTHER_CURRENCY, REFUND_CURRENCY},
     staff_requests::{CancelBody, RecordPayment, ResolveOrder},
     stream,
 };
@@ -261,7 +258,8 @@ pub(super) async fn change_or_preview<T>(
     }
     let Reply::Order(after) = reply else { return Err(resource::no_answer::<Order>(&id)) };
     let mut view = OrderView::of(&id, &after, before.version).ok_or_else(|| resource::no_answer::<Order>(&id))?;
-    view.would_refund = Money::new(before.state.refund_until(&after, is_retry), view.currency).ok();
+    let refund = OrderState::from(before.state).refund_until(&OrderState::from(*after), is_retry);
+    view.would_refund = Money::new(refund, view.currency).ok();
     Ok(reply::written(StatusCode::OK, &view, before.version, false))
 }
 
@@ -291,19 +289,10 @@ fn rejected(id: &str, reason: &Rejection) -> Problem {
             let allowed: Vec<_> = allowed.iter().map(|status| status.name()).collect();
             Problem::illegal_transition(&format!("{action} the order"), from.name(), &allowed)
         }
-        Rejection::Invalid { detail } if detail.starts_with(OTHER_CURRENCY) => {
-            Problem::field(Code::ValidationFailed, "amount.currency", detail.as_str())
-        }
-        Rejection::Invalid { detail } if detail == NO_UPDATES || detail == NO_TRACKING => {
-            Problem::new(Code::Conflict, detail.as_str()).with("reason", json!("redacted"))
-        }
-        Rejection::Invalid { detail } if detail == NO_FULFILLMENT => Problem::new(Code::NotFound, NO_FULFILLMENT),
-        Rejection::Invalid { detail } if detail.starts_with(REFUND_CURRENCY) => {
-            Problem::field(Code::ValidationFailed, "refund.currency", detail.as_str())
-        }
-        Rejection::Invalid { detail } => {
-            Conflict::problem(detail).unwrap_or_else(|| Problem::new(Code::ValidationFailed, detail.as_str()))
-        }
+        Rejection::Invalid { detail } => match Conflict::of(reason) {
+            Some(conflict) => conflict.problem(detail),
+            None => Problem::new(Code::ValidationFailed, detail.as_str()),
+        },
         Rejection::NotInOrder { .. } => Problem::field(Code::ValidationFailed, "items", reason.to_string()),
         Rejection::MoreThanLeft { sku, left, .. } => conflict(reason).with("sku", json!(sku)).with("left", json!(left)),
         Rejection::TooManyFulfillments { .. }

@@ -9,7 +9,7 @@ const WAIT_MS: u64 = 5_000;
 impl Saga<'_> {
     /// Handles the report of format 3, which lacks the payment's sum of refunds.
     pub(super) fn refund_failed_late(&mut self, refund_id: Option<String>, reason: String) {
-        let state = &self.draft.state;
+        let state = &self.state;
         if state.payment == PaymentTrack::Reversing {
             // The failure may have overtaken the report that the reversal succeeded.
             let timer = format!("refund-failed-{}", refund_id.as_deref().unwrap_or_default());
@@ -24,7 +24,7 @@ impl Saga<'_> {
             }
         };
         // A reversal that has not begun yet refunds this amount, too.
-        let state = &self.draft.state;
+        let state = &self.state;
         if state.ending.is_some() && matches!(state.payment, PaymentTrack::Refunded | PaymentTrack::Unknown) {
             self.emit(Fact::ReversalFailed { refunded: left.min(refunded), reason: failed_late(&reason) });
         }
@@ -34,14 +34,14 @@ impl Saga<'_> {
     /// have failed.
     pub(super) fn own_refund_failed(&mut self, refund_id: &str, reason: &str) -> Option<i64> {
         let at = self.return_at(|id, back| back.refund_id(id) == refund_id && back.refund != Refund::Declined)?;
-        let back = &self.draft.state.shipping.returns[at];
+        let back = &self.state.shipping.returns[at];
         let lost = if back.refund == Refund::Succeeded { back.amount } else { 0 };
         self.emit(Fact::RefundDeclined { return_id: return_id(self.context.id, at), reason: failed_late(reason) });
         Some(lost)
     }
 
     pub(super) fn look_again(&mut self, timer: String, command: &Command) {
-        self.draft.effect(Effect::schedule::<Order>(timer, self.context.now_ms + WAIT_MS, command));
+        self.effect(Effect::schedule::<Order>(timer, self.context.now_ms + WAIT_MS, command));
     }
 }
 

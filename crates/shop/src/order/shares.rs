@@ -5,7 +5,7 @@
 //!   for shipping: it is taken from shipping first.
 //! - Refunds are differences of running sums, so the parts add up to the whole, however many returns there are.
 
-use super::{Adjustment, AdjustmentKind, Details, Item, Rejection, ReturnKind, State, Target, amounts};
+use super::{Adjustment, AdjustmentKind, Details, Item, OrderState, Rejection, ReturnKind, Target, amounts};
 use crate::stock::Leg;
 use std::collections::BTreeMap;
 
@@ -91,7 +91,7 @@ impl<'a> Shares<'a> {
     }
 }
 
-impl State {
+impl OrderState {
     /// The price of these units and what was paid for them, in minor units.
     pub(super) fn value_of(
         &self,
@@ -113,7 +113,7 @@ impl State {
         with_shipping: bool,
     ) -> Result<(i64, i64), Rejection> {
         let details = self.details.as_ref().ok_or(Rejection::NotFound)?;
-        let targets = self.later.extras.as_ref().map_or(&[][..], |extras| &extras.targets);
+        let targets = self.extras.as_ref().map_or(&[][..], |extras| &extras.targets);
         let shares = Shares::of(&details.items, &details.adjustments, targets);
         let shares = shares.map_err(|(_, detail)| Rejection::Invalid { detail })?;
         let mut lines: BTreeMap<&str, Vec<&Item>> = BTreeMap::new();

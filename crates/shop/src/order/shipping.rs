@@ -4,7 +4,7 @@
 //! A line refers to its SKU by the index among the order's reservations. This keeps the state small:
 //! every stored reply contains all of it.
 
-use super::{GivenBack, PaymentTrack, Reservation, State, Status, StockTrack, amounts, suffix};
+use super::{GivenBack, OrderState, PaymentTrack, Reservation, Status, StockTrack, amounts, suffix};
 use crate::stock::Leg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -159,6 +159,11 @@ impl Shipping {
         self.returns.iter().any(|back| back.refund == Refund::Pending)
     }
 
+    /// `written_off` has the indexes of the returns whose items stay out of stock.
+    pub(crate) fn is_restocking(&self, written_off: &[usize]) -> bool {
+        self.returns.iter().enumerate().any(|(at, back)| !back.restocked && !written_off.contains(&at))
+    }
+
     /// The sum of all refunds, finished or not, in minor units.
     pub fn refunds(&self) -> i64 {
         self.returns.iter().map(|back| back.amount).sum()
@@ -182,7 +187,7 @@ pub(super) fn return_id(order_id: &str, at: usize) -> String {
     format!("ret_{}_{}", suffix(order_id), at + 1)
 }
 
-impl State {
+impl OrderState {
     /// CONSERVATION: for each SKU, units returned ≤ shipped, and shipped + cancelled ≤ ordered; refunds ≤ total; the total
     /// equals the sum of the lines.
     pub fn check(&self) -> Result<(), String> {
@@ -258,7 +263,7 @@ impl State {
     pub fn refunded(&self) -> i64 {
         match self.payment {
             PaymentTrack::Refunded => self.paid(),
-            _ => self.later.refunded.unwrap_or_else(|| self.shipping.refunded()),
+            _ => self.reported_refunds.unwrap_or_else(|| self.shipping.refunded()),
         }
     }
 
@@ -269,8 +274,7 @@ impl State {
 
     /// True if items of a return or a cancellation are on their way back into stock.
     pub fn is_restocking(&self) -> bool {
-        let mut returns = self.shipping.returns.iter().enumerate();
-        returns.any(|(at, back)| !back.restocked && !self.later.written_off.contains(&at))
+        self.shipping.is_restocking(&self.written_off)
     }
 
     pub(super) fn fulfilled(&mut self, items: &[Leg], tracking: Option<&str>, at_ms: u64) {
@@ -351,7 +355,7 @@ impl State {
         self.status =
             if stuck || self.dispute_attention().is_some() { Status::NeedsAttention } else { self.shipping_status() };
         if !stuck {
-            self.attention = self.dispute_attention().map(str::to_owned);
+            self.attention = self.dispute_attention().map(Into::into);
         }
     }
 

@@ -2,64 +2,47 @@
 
 use super::{
     Adjustment, Contact, Ending, Event, Extras, Fact, Item, Refund, ReturnKind, Reversal, Shipping, Status,
+    attention::{Attention, Hold},
     backorder::NOT_HELD,
+    books::Books,
     external::{OWED, Receipt},
 };
 use crate::{
     Money,
     stock::{Leg, Owner, Route, Undo, UndoLeg},
-    tail::Tail,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 use utoipa::ToSchema;
 
-/// The stored state of an order.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct State {
-    /// Absent while the order is not placed. Shared, because it seldom changes after that.
-    #[serde(default, deserialize_with = "quorate_entity::__private::shared::optional")]
+/// The state on which an order decides. `compat::order` converts it from and to the stored form, [`super::State`].
+#[derive(Debug, Clone)]
+pub(crate) struct OrderState {
+    /// Absent while the order is not placed.
     pub details: Option<Arc<Details>>,
-    /// The order's position in its state machine.
+    /// `None` if the order was placed without extras, and has no books.
+    pub extras: Option<Arc<Extras>>,
     pub status: Status,
-    /// The progress of its stock, over all SKUs.
     pub stock: StockTrack,
-    /// The status of its payment, as the order knows it.
     pub payment: PaymentTrack,
     /// One per SKU, sorted by SKU. Those without a stock come last.
     pub reservations: Vec<Reservation>,
     /// The final status and its reason, once the order is being unwound.
     pub ending: Option<Ending>,
-    /// Why it needs attention.
-    pub attention: Option<String>,
-    /// The time of the latest event, in milliseconds since the epoch.
-    pub updated_at_ms: u64,
-    /// When a customer must have confirmed the payment at the latest, for an order that can be backordered; `None` while
-    /// it waits for stock.
-    pub due_ms: Option<u64>,
-    /// Fulfillments and returns.
+    pub attention: Option<Attention>,
+    pub hold: Option<Hold>,
     pub shipping: Shipping,
-    /// The fields that format 3 added.
-    #[serde(default)]
-    pub later: Tail<Later>,
-}
-
-/// The part of the state that events of format 3 change.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Later {
-    /// `None` if the order was placed without extras.
-    pub extras: Option<Arc<Extras>>,
     /// The indexes of the returns whose items stay out of stock.
     pub written_off: Vec<usize>,
     /// The index of the return that refunds the shipping.
     pub shipping_refund: Option<usize>,
-    /// The minor units that stay refunded after a refund of an unwound order has failed late.
-    pub refunded: Option<i64>,
-    /// Why a dispute or a full refund at the gateway holds the order, or a code for a dispute that was lost.
-    pub dispute: Option<String>,
-    /// The time at which the personal data was dropped, in milliseconds since the epoch.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The payment's own sum of refunds in minor units, once it has reported one to an order that is unwound.
+    pub reported_refunds: Option<i64>,
+    /// `None` until an event writes to them. Most orders have none.
+    pub books: Option<Box<Books>>,
+    /// The deadline for the customer's confirmation, for an order that can be backordered; `None` while it waits for stock.
+    pub due_ms: Option<u64>,
+    pub updated_at_ms: u64,
     pub redacted_at_ms: Option<u64>,
 }
 
@@ -183,7 +166,7 @@ impl PaymentTrack {
     }
 }
 
-impl State {
+impl OrderState {
     pub(super) fn apply(&mut self, event: &Event) {
         self.updated_at_ms = event.at_ms;
         match &event.fact {
@@ -241,11 +224,11 @@ impl State {
             Fact::ReturnRefunded { return_id } => self.refund_becomes(return_id, Refund::Succeeded),
             Fact::RefundDeclined { return_id, reason } => {
                 self.refund_becomes(return_id, Refund::Declined);
-                self.attention = Some(reason.clone());
+                self.attention = Some(reason.as_str().into());
             }
             Fact::RefundUnresolved { return_id, reason } => {
                 self.refund_becomes(return_id, Refund::Unresolved);
-                self.attention = Some(reason.clone());
+                self.attention = Some(reason.as_str().into());
             }
             Fact::RefundRetried { return_id } => self.retry_refund(return_id),
             Fact::PaymentActionRequired => self.payment = PaymentTrack::RequiresAction,
@@ -262,20 +245,20 @@ impl State {
             }
             Fact::PlacedWith(details, extras) => {
                 self.place(details);
-                self.later.extras = Some(Arc::clone(extras));
+                self.extras = Some(Arc::clone(extras));
             }
             Fact::ReturnedWith(given, terms) => {
                 let at = self.shipping.returns.len();
-                self.later.written_off.extend((!terms.restock).then_some(at));
-                self.later.shipping_refund = self.later.shipping_refund.or(terms.refund_shipping.then_some(at));
+                self.written_off.extend((!terms.restock).then_some(at));
+                self.shipping_refund = self.shipping_refund.or(terms.refund_shipping.then_some(at));
                 self.give_back(ReturnKind::Return, given, event.at_ms);
             }
             Fact::ReversalFailed { refunded, reason } => {
-                self.later.refunded = Some(*refunded);
+                self.reported_refunds = Some(*refunded);
                 self.need_attention(reason);
             }
             Fact::DisputeChanged { attention } => {
-                self.later.dispute.clone_from(attention);
+                self.hold = attention.clone().map(Hold::from);
                 self.look_after_refunds();
             }
             Fact::CaptureDeclined { .. } => self.payment = PaymentTrack::Authorized,
@@ -288,11 +271,11 @@ impl State {
                 let expired = self.reservations.iter_mut().filter(|leg| leg.sku == *sku);
                 expired.for_each(|leg| leg.status = ReservationStatus::Expired);
             }
-            Fact::Redacted { state, .. } => *self = State::clone(state),
+            Fact::Redacted { state, .. } => *self = Self::of(state),
             Fact::PaymentProcessing => self.payment = PaymentTrack::Authorizing,
             Fact::RefundedAtGateway { reference, refund } => self.note_outside(reference, refund.amount(), event.at_ms),
             Fact::RefundReduced { return_id, refund } => self.reduce_refund(return_id, refund.amount()),
-            Fact::RefundTotalChanged { refunded } => self.later.refunded = Some(*refunded),
+            Fact::RefundTotalChanged { refunded } => self.reported_refunds = Some(*refunded),
             Fact::DisputeLost => self.lose_dispute(),
             Fact::DisputeClosed => self.close_dispute(),
             Fact::ReversalSkipped => {
@@ -301,7 +284,7 @@ impl State {
             }
             Fact::PlacedOnTerms(details, extras, terms) => {
                 self.place(details);
-                self.later.extras = Some(Arc::clone(extras));
+                self.extras = Some(Arc::clone(extras));
                 self.take_terms(terms);
             }
             Fact::PaymentDeferred => {
@@ -310,17 +293,17 @@ impl State {
             }
             Fact::PaymentRecorded { amount, reference } => {
                 let receipt = Receipt { amount: *amount, reference: reference.clone(), at_ms: event.at_ms };
-                self.change_annex(|annex| annex.receipts.push(receipt));
+                self.books_mut().receipts.push(receipt);
                 self.look_after_refunds();
             }
-            Fact::DueLowered { amount } => self.change_annex(|annex| annex.waived += amount.amount()),
+            Fact::DueLowered { amount } => self.books_mut().waived += amount.amount(),
             Fact::RefundOwed { return_id } => {
                 self.refund_becomes(return_id, Refund::Declined);
-                self.attention = Some(OWED.to_owned());
+                self.attention = Some(OWED.into());
             }
-            Fact::RefundChosen { withheld } => self.change_annex(|annex| annex.withheld += withheld),
+            Fact::RefundChosen { withheld } => self.books_mut().withheld += withheld,
             Fact::RestWrittenOff(given) => {
-                self.later.written_off.push(self.shipping.returns.len());
+                self.written_off.push(self.shipping.returns.len());
                 self.give_back(ReturnKind::Cancellation, given, event.at_ms);
             }
             Fact::StockWrittenOff => {
@@ -328,7 +311,7 @@ impl State {
                 self.mark_all(ReservationStatus::Committed);
             }
             Fact::FulfillmentUndone { fulfillment_id } => self.undo_fulfillment(fulfillment_id),
-            Fact::ChargedBack { amount } => self.change_annex(|annex| annex.charged_back = Some(amount.amount())),
+            Fact::ChargedBack { amount } => self.books_mut().charged_back = Some(amount.amount()),
             // Only the history and the webhooks need them.
             Fact::RefundedOutside { .. } | Fact::ShippingEnded => {}
             Fact::TrackingCorrected { fulfillment_id, tracking } => {
@@ -363,7 +346,7 @@ impl State {
     /// The chain that undoes every SKU that is held, backordered or committed; `None` if there is none. Units that were
     /// cancelled before are back in stock already.
     pub(super) fn undo(&self, order_id: &str) -> Option<(String, Undo)> {
-        let has_cart = self.annex().terms.reservation.is_some();
+        let has_cart = self.books().terms.reservation.is_some();
         let leg = |(r, quantity): (&Reservation, u32)| {
             let is_committed = match r.status {
                 ReservationStatus::Held | ReservationStatus::Backordered => false,
@@ -379,9 +362,9 @@ impl State {
     }
 
     fn stock_refused(&mut self, done: usize, ending: &Ending) {
-        if self.has_annex() {
+        if self.books.is_some() {
             // Units from a reservation can be in any leg.
-            let has_cart = self.annex().terms.reservation.is_some() && ending.reason.code != NOT_HELD;
+            let has_cart = self.books().terms.reservation.is_some() && ending.reason.code != NOT_HELD;
             self.mark_held(done);
             self.stock = if done > 0 || has_cart { StockTrack::Held } else { StockTrack::Clear };
         } else {
@@ -394,7 +377,7 @@ impl State {
     fn need_attention(&mut self, reason: &str) {
         self.status = Status::NeedsAttention;
         self.payment = PaymentTrack::Unknown;
-        self.attention = Some(reason.to_owned());
+        self.attention = Some(reason.into());
     }
 
     fn place(&mut self, details: &Arc<Details>) {

@@ -1,6 +1,6 @@
 //! The choices of a new order that need format 5.
 
-use super::{Reservation, State};
+use super::{OrderState, Reservation};
 use crate::stock::{Leg, batch::CHAIN_LEGS_MAX};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -45,21 +45,20 @@ impl Terms {
     }
 }
 
-impl State {
+impl OrderState {
     pub(super) fn take_terms(&mut self, terms: &Terms) {
         let Some(details) = self.details.clone() else { return };
         let lines = terms.unstocked.iter().filter_map(|at| details.items.get(*at));
         let unstocked: BTreeSet<_> = lines.map(|item| &item.sku).collect();
         self.reservations.sort_by_key(|leg| unstocked.contains(&leg.sku));
-        self.change_annex(|annex| {
-            annex.terms = terms.clone();
-            annex.unstocked_legs = unstocked.len();
-        });
+        let books = self.books_mut();
+        books.terms = terms.clone();
+        books.unstocked_legs = unstocked.len();
     }
 
     /// The reservations of the SKUs that have a stock.
     pub(crate) fn stocked(&self) -> &[Reservation] {
-        &self.reservations[..self.reservations.len().saturating_sub(self.annex().unstocked_legs)]
+        &self.reservations[..self.reservations.len().saturating_sub(self.books().unstocked_legs)]
     }
 
     /// Those of the items that have a stock.
@@ -70,6 +69,6 @@ impl State {
 
     pub(super) fn is_batched(&self) -> bool {
         let is_large = self.details.as_ref().is_some_and(|details| details.items.len() > CHAIN_LEGS_MAX);
-        is_large || self.annex().terms.is_batched
+        is_large || self.books().terms.is_batched
     }
 }

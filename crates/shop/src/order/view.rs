@@ -1,10 +1,8 @@
 //! An order as the API shows it.
 
 use super::{
-    Address, Adjustment, Extras, Fulfillment, Item, Line, Order, PaymentTrack, Reason, Refund, ReservationStatus,
-    Return, ReturnKind, State, Status,
-    additions::Additions,
-    amounts,
+    Address, Adjustment, Extras, Fulfillment, Item, Line, Order, OrderState, PaymentTrack, Reason, Refund,
+    ReservationStatus, Return, ReturnKind, State, Status, amounts,
     body::{AdjustmentBody, ItemBody},
     payment_id,
     shipping::{fulfillment_id, return_id},
@@ -239,6 +237,7 @@ pub struct RefundView {
 impl OrderView {
     /// `None` for an order that was never placed.
     pub fn of(id: &str, state: &State, version: u64) -> Option<Self> {
+        let state = &OrderState::of(state);
         let details = state.details.as_deref()?;
         let money = |amount| Money::new(amount, details.total.currency()).ok();
         let returns = |kind| {
@@ -247,7 +246,7 @@ impl OrderView {
             let of_kind = state.shipping.returns.iter().enumerate().filter(move |(_, back)| is_shown(back));
             of_kind.map(|(at, back)| ReturnView::of(id, at, back, state)).collect::<Option<Vec<_>>>()
         };
-        let payer = state.later.extras.as_ref().map(|extras| &extras.payer);
+        let payer = state.extras.as_ref().map(|extras| &extras.payer);
         let refunds = returns(ReturnKind::Refund)?.into_iter().map(RefundView::of).collect();
         let parcels = state.shipping.fulfillments.iter().enumerate().filter(|(_, parcel)| !parcel.lines.is_empty());
         let view = Self {
@@ -276,12 +275,12 @@ impl OrderView {
             shipping_address: details.contact.shipping_address.clone(),
             billing_address: details.contact.billing_address.clone(),
             metadata: details.metadata.clone(),
-            extras: state.later.extras.clone(),
+            extras: state.extras.clone(),
             gateway_customer: payer.and_then(|payer| payer.gateway_customer.clone()),
             return_url: payer.and_then(|payer| payer.return_url.clone()),
             reason: state.ending.as_ref().map(|ending| ending.reason.clone()),
-            attention: state.attention.clone(),
-            redacted_at: state.later.redacted_at_ms.map(rfc3339),
+            attention: state.attention.as_ref().map(|attention| attention.text.clone()),
+            redacted_at: state.redacted_at_ms.map(rfc3339),
             version,
             created_at: rfc3339(details.created_at_ms),
             updated_at: rfc3339(state.updated_at_ms),
@@ -305,7 +304,7 @@ impl Serialize for OrderView {
         let Some(extras) = &self.extras else { return Self::serialize(self, to) };
         let mut json = Self::serialize(self, serde_json::value::Serializer).map_err(ser::Error::custom)?;
         extras.add_to(&mut json);
-        if let Some(additions) = extras.annex::<Additions>() {
+        if let Some(additions) = self.additions().map_err(ser::Error::custom)? {
             additions.add_to(&mut json);
         }
         json.serialize(to)
@@ -347,7 +346,7 @@ impl Shown for Order {
 
 impl FulfillmentStatus {
     /// Derived from the fulfillments and returns only, even if the order needs attention.
-    fn of(state: &State) -> Self {
+    fn of(state: &OrderState) -> Self {
         let any = |left: Vec<u32>| left.iter().any(|left| *left > 0);
         match (state.shipping.has_begun(), !state.shipping.has_returns()) {
             (false, _) => Self::Unfulfilled,
@@ -360,7 +359,7 @@ impl FulfillmentStatus {
 }
 
 impl FulfillmentView {
-    fn of(order_id: &str, at: usize, parcel: &Fulfillment, state: &State) -> Self {
+    fn of(order_id: &str, at: usize, parcel: &Fulfillment, state: &OrderState) -> Self {
         Self {
             id: fulfillment_id(order_id, at),
             items: items(&parcel.lines, state),
@@ -371,15 +370,15 @@ impl FulfillmentView {
 }
 
 impl ReturnView {
-    fn of(order_id: &str, at: usize, back: &Return, state: &State) -> Option<Self> {
+    fn of(order_id: &str, at: usize, back: &Return, state: &OrderState) -> Option<Self> {
         Some(Self {
             id: return_id(order_id, at),
             items: items(&back.lines, state),
             refund: Money::new(back.amount, state.details.as_ref()?.total.currency()).ok()?,
             refund_status: if back.refund.is_stuck() && state.is_external() { Refund::Pending } else { back.refund },
             restocked: back.restocked,
-            restock: state.later.written_off.contains(&at).then_some(false),
-            refund_shipping: (state.later.shipping_refund == Some(at)).then_some(true),
+            restock: state.written_off.contains(&at).then_some(false),
+            refund_shipping: (state.shipping_refund == Some(at)).then_some(true),
             reason: match &back.reason {
                 Some(reference) if back.is_outside() => Some(format!("made at the gateway as {reference}")),
                 reason => reason.clone(),
@@ -396,7 +395,7 @@ impl RefundView {
     }
 }
 
-fn items(lines: &[Line], state: &State) -> Vec<ParcelItem> {
+fn items(lines: &[Line], state: &OrderState) -> Vec<ParcelItem> {
     let item = |line: &Line| {
         let sku = state.reservations.get(usize::from(line.leg))?.sku.clone();
         Some(ParcelItem { sku, quantity: line.quantity })
@@ -405,7 +404,7 @@ fn items(lines: &[Line], state: &State) -> Vec<ParcelItem> {
 }
 
 /// The reservations that were granted. One that is only requested does not exist yet.
-fn reservations(order_id: &str, state: &State, until_ms: Option<u64>) -> Vec<ReservationView> {
+fn reservations(order_id: &str, state: &OrderState, until_ms: Option<u64>) -> Vec<ReservationView> {
     let granted = state.stocked().iter().enumerate();
     let granted = granted.filter(|(_, reservation)| reservation.status != ReservationStatus::Requested);
     let view = |(at, reservation): (usize, &super::Reservation)| ReservationView {

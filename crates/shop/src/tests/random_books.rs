@@ -6,7 +6,10 @@ use super::{
     random_refunds::{orders, staff_requests},
     stripe::{Luck, Method, ORDER, PAYMENT, Shop},
 };
-use crate::{Order, Payment, order::Status};
+use crate::{
+    Order, Payment,
+    order::{OrderState, Status},
+};
 use proptest::{
     collection::vec,
     prelude::*,
@@ -82,7 +85,7 @@ fn take(shop: &mut Shop, step: Step) {
         Step::Reconcile => _ = shop.reconcile(),
         Step::Deliver(..) | Step::Webhook(..) | Step::WebhookLost(_) | Step::Refund(..) => {}
     }
-    let order = shop.world.order(ORDER);
+    let order = OrderState::of(shop.world.order(ORDER));
     assert_eq!(order.status == Status::NeedsAttention, !order.resolutions().is_empty(), "no way out: {order:?}");
 }
 

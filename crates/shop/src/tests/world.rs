@@ -134,7 +134,8 @@ impl World {
         let mut returned: BTreeMap<Cow<str>, u64> = BTreeMap::new();
         for (id, state) in self.kit.states::<Order>() {
             self.order_verdict(id, state)?;
-            for (at, leg) in state.stocked().iter().enumerate() {
+            let stocked = order::OrderState::of(state).stocked().len();
+            for (at, leg) in state.reservations[..stocked].iter().enumerate() {
                 let sku = stock::sku::entity_id(&leg.sku);
                 let restocked =
                     state.shipping.returns.iter().filter(|back| back.restocked).flat_map(|back| &back.lines);

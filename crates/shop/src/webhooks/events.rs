@@ -88,7 +88,11 @@ impl Announced for Order {
     }
 
     fn mark(state: &order::State) -> Mark {
-        Mark { exists: state.details.is_some(), status: state.status.name(), goods: Some(state.goods_status()) }
+        let goods = match state.status {
+            order::Status::NeedsAttention => order::OrderState::of(state).goods_status(),
+            status => status,
+        };
+        Mark { exists: state.details.is_some(), status: state.status.name(), goods: Some(goods) }
     }
 
     fn word(before: Mark, event: &order::Event, after: Mark) -> Option<&'static str> {

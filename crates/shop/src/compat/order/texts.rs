@@ -1,0 +1,96 @@
+//! Encodes and decodes the values that releases store as texts. No other file reads a meaning from these texts.
+//!
+//! RELEASED-IS-FOREVER: events, states and kept replies have these very words.
+
+use crate::{
+    order::{
+        Rejection,
+        attention::{Attention, Cause, Hold, REFUNDED},
+        conflict::Conflict,
+    },
+    payment,
+};
+use std::fmt::Display;
+
+/// A redaction keeps these codes.
+const LOST: &str = "dispute_lost";
+const CLOSED: &str = "dispute_lost_and_closed";
+
+/// The start of the text of each conflict. None is the start of another.
+pub(super) const CONFLICTS: &[(Conflict, &str)] = &[
+    (Conflict::ActionNotPossible, "this action is not possible: "),
+    (Conflict::NothingDue, "the order takes no payment: "),
+    (Conflict::MoreThanDue, "the payment is more than is due: "),
+    (Conflict::TooManyPayments, "the order has too many payments: "),
+    (Conflict::FulfillmentNotUndoable, "the shipment cannot be undone: "),
+    (Conflict::StockNotHeld, "the units cannot be written off: "),
+    (Conflict::RedactedContact, "the order is redacted, and takes no contact or metadata"),
+    (Conflict::RedactedTracking, "the order is redacted, and takes no tracking numbers"),
+    (Conflict::NoFulfillment, "the order has no fulfillment with this id"),
+    (Conflict::AmountCurrency, "the order is in "),
+    (Conflict::RefundCurrency, "the refund must be in "),
+];
+
+impl Conflict {
+    /// The rejection whose text ends with `rest`.
+    #[expect(clippy::expect_used, reason = "the table has every conflict")]
+    pub(crate) fn because(self, rest: impl Display) -> Rejection {
+        let (_, start) = CONFLICTS.iter().find(|(conflict, _)| *conflict == self).expect("a conflict has a text");
+        Rejection::Invalid { detail: format!("{start}{rest}") }
+    }
+
+    /// `None` for a rejection that is no conflict.
+    pub(crate) fn of(rejection: &Rejection) -> Option<Self> {
+        let Rejection::Invalid { detail } = rejection else { return None };
+        CONFLICTS.iter().find(|(_, start)| detail.starts_with(start)).map(|(conflict, _)| *conflict)
+    }
+}
+
+impl From<Conflict> for Rejection {
+    fn from(conflict: Conflict) -> Self {
+        conflict.because("")
+    }
+}
+
+impl From<String> for Attention {
+    fn from(text: String) -> Self {
+        let cause = if text.starts_with(payment::NO_OUTCOME) {
+            Cause::UnknownOutcome
+        } else if text.starts_with(payment::VOID_DECLINED) {
+            Cause::VoidDeclined
+        } else if text.contains(payment::DISPUTED) {
+            Cause::Disputed
+        } else {
+            Cause::Other
+        };
+        Self { text, cause }
+    }
+}
+
+impl From<&str> for Attention {
+    fn from(text: &str) -> Self {
+        text.to_owned().into()
+    }
+}
+
+impl From<String> for Hold {
+    fn from(text: String) -> Self {
+        match text.as_str() {
+            LOST => Self::Lost,
+            CLOSED => Self::Closed,
+            REFUNDED => Self::Refunded,
+            _ => Self::Dispute(text),
+        }
+    }
+}
+
+impl From<Hold> for String {
+    fn from(hold: Hold) -> Self {
+        match hold {
+            Hold::Lost => LOST.to_owned(),
+            Hold::Closed => CLOSED.to_owned(),
+            Hold::Refunded => REFUNDED.to_owned(),
+            Hold::Dispute(text) => text,
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! The reasons why an order needs attention.
+
+const LOST: &str = "the dispute is lost, and the bank has taken the money back; cancel the order to close it";
+/// Stored orders have this very text.
+pub(crate) const REFUNDED: &str = "the payment was refunded in full at the gateway, but units are left to ship";
+
+/// The latest reason why an order needs attention.
+#[derive(Debug, Clone)]
+pub(crate) struct Attention {
+    /// A text for people.
+    pub text: String,
+    pub cause: Cause,
+}
+
+/// The causes that limit the ways out of `needs_attention`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// The gateway does not report the outcome of an operation.
+    UnknownOutcome,
+    /// The money is still held on the card, and the shop has none of it.
+    VoidDeclined,
+    /// A refund has failed because the charge is disputed.
+    Disputed,
+    Other,
+}
+
+/// An event at the gateway that stops the shipments of an order.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Hold {
+    /// A dispute is open. The payment has described it in this text.
+    Dispute(String),
+    /// The payment was refunded in full at the gateway.
+    Refunded,
+    /// A dispute is lost.
+    Lost,
+    /// A dispute is lost, and staff have closed the order.
+    Closed,
+}
+
+impl Hold {
+    /// The text that the order shows; `None` if the hold needs no attention.
+    pub fn attention(&self) -> Option<&str> {
+        match self {
+            Self::Dispute(text) => Some(text),
+            Self::Refunded => Some(REFUNDED),
+            Self::Lost => Some(LOST),
+            Self::Closed => None,
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! The terms of an order, and the sums that its shipments and refunds do not show.
+
+use super::{OrderState, external::Receipt, terms::Terms};
+use serde::{Deserialize, Serialize};
+
+/// All amounts are minor units. The names and the order of the fields are stored.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Books {
+    pub terms: Terms,
+    /// Number of SKUs without stock. They are the last of the order's `reservations`.
+    pub unstocked_legs: usize,
+    /// The money that has arrived outside the gateway, oldest first.
+    pub receipts: Vec<Receipt>,
+    /// The sum by which returns and cancellations have lowered the amount due.
+    pub waived: i64,
+    /// The sum by which the chosen refunds are less than the computed ones.
+    pub withheld: i64,
+    /// The sum of the lost disputes, while there are any; `None` stands for the order's total.
+    pub charged_back: Option<i64>,
+}
+
+static EMPTY: Books = Books {
+    terms: Terms {
+        is_batched: false,
+        is_external: false,
+        reservation: None,
+        unstocked: Vec::new(),
+        included: Vec::new(),
+    },
+    unstocked_legs: 0,
+    receipts: Vec::new(),
+    waived: 0,
+    withheld: 0,
+    charged_back: None,
+};
+
+impl OrderState {
+    pub(super) fn books(&self) -> &Books {
+        self.books.as_deref().unwrap_or(&EMPTY)
+    }
+
+    pub(super) fn books_mut(&mut self) -> &mut Books {
+        self.books.get_or_insert_with(|| Box::new(EMPTY.clone()))
+    }
+}

@@ -1,0 +1,105 @@
+//! The commands of an order in their newest form: one variant for each action. `compat::order` converts each stored
+//! [`super::Command`] to it.
+
+use super::{Extras, NewOrder, RefundChange, RefundOutcome, Resolution, ReturnTerms, Reversal, Update, terms::Terms};
+use crate::{
+    Money,
+    stock::{Answer, Leg},
+    timeline::Timeline,
+};
+
+pub(crate) enum Input {
+    /// The reply has the order after the request.
+    Request(Request),
+    Notice(Notice),
+    Redact(Timeline),
+    Delete,
+}
+
+/// A client's request. An empty list of items means all that are left.
+pub(crate) enum Request {
+    Place { order: Box<NewOrder>, extras: Option<Box<Extras>>, terms: Option<Box<Terms>> },
+    Update(Box<Update>),
+    Cancel(Cancellation),
+    Fulfill { items: Vec<Leg>, tracking: Option<String> },
+    CorrectTracking { fulfillment_id: String, tracking: Option<String> },
+    UndoFulfillment { fulfillment_id: String },
+    Return { items: Vec<Leg>, reason: Option<String>, terms: ReturnTerms, refund: Option<Money> },
+    Refund { amount: Option<Money>, reason: Option<String> },
+    RecordPayment { amount: Money, reference: Option<String> },
+    Resolve(Resolution),
+}
+
+pub(crate) struct Cancellation {
+    pub items: Vec<Leg>,
+    pub reason: String,
+    /// False writes the units off.
+    pub restock: bool,
+    /// The request cancels, or is rejected. It never resolves an order that needs attention instead.
+    pub is_strict: bool,
+}
+
+/// A message from a stock, a reservation, the payment or a timer. [`super::Command`] describes the fields.
+pub(crate) enum Notice {
+    Stock(Answer),
+    ReservationNotHeld {
+        detail: String,
+    },
+    ReturnRestocked {
+        return_id: String,
+    },
+    KeepStock,
+    PaymentCaptured,
+    PaymentDeclined {
+        reason: String,
+    },
+    PaymentReversed {
+        outcome: Reversal,
+    },
+    PaymentUnresolved {
+        reason: String,
+    },
+    /// The order sends itself `at_deadline` when the customer's time has ended.
+    PaymentAwaitsCustomer {
+        at_deadline: super::Command,
+    },
+    PaymentProcessing,
+    ConfirmationDue,
+    ReservationDue,
+    RefundSettled {
+        refund_id: String,
+        outcome: RefundOutcome,
+    },
+    RefundFailedLate {
+        refund_id: Option<String>,
+        reason: String,
+    },
+    RefundChanged {
+        change: RefundChange,
+        refunded: i64,
+    },
+    /// `None` ends the hold of the dispute.
+    DisputeChanged {
+        attention: Option<String>,
+    },
+    /// Without an amount, the dispute is about the order's total.
+    DisputeLost {
+        amount: Option<i64>,
+        refunded: i64,
+    },
+}
+
+impl Notice {
+    /// True if the order may be unknown: a reconciliation records the payments of orders that a restore has undone.
+    pub fn may_lack_order(&self) -> bool {
+        matches!(
+            self,
+            Self::PaymentCaptured
+                | Self::PaymentDeclined { .. }
+                | Self::RefundChanged { .. }
+                | Self::DisputeChanged { .. }
+                | Self::DisputeLost { .. }
+                | Self::KeepStock
+        )
+    }
+}
