@@ -119,9 +119,9 @@ impl Columns for OrderView {
         let amounts = [subtotal].into_iter().chain(sums).chain([total, refunded]);
         let majors = amounts.map(|amount| major(amount, self.currency.exponent()));
         let mut cells: Vec<_> = sums.iter().map(i64::to_string).chain(majors).collect();
-        let Additions { terms, members, .. } = Additions::of_view(self);
+        let Additions { terms, account, .. } = Additions::of_view(self);
         let included = terms.included.iter().map(|(_, amount)| amount).sum::<i64>();
-        let due = members.amount_due.map_or(0, |due| due.amount());
+        let due = account.due;
         cells.extend([included, due].map(|amount| amount.to_string()));
         cells.extend([included, due].map(|amount| major(amount, self.currency.exponent())));
         cells.push(if terms.is_external { "external" } else { "gateway" }.to_owned());

@@ -39,7 +39,7 @@ impl OrderState {
 
     /// The minor units that the customer still has to pay outside the gateway.
     pub(super) fn due(&self) -> i64 {
-        if self.ending.is_some() { 0 } else { self.total() - self.books().waived - self.paid() }
+        if self.ending.is_some() || !self.is_external() { 0 } else { self.total() - self.books().waived - self.paid() }
     }
 
     /// The API shows `Pending` as `due` once the order is confirmed.

@@ -23,6 +23,7 @@
 //! is reserved and no money is held for it, or when all of both is taken; per SKU
 //! `returned ≤ fulfilled ≤ ordered`; the refunds that were made never exceed the total.
 
+pub(crate) mod account;
 pub(crate) mod additions;
 mod amounts;
 pub(crate) mod attention;

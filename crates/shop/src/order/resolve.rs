@@ -50,24 +50,19 @@ impl OrderState {
         all.into_iter().filter(|(_, is_possible)| *is_possible).map(|(action, _)| action).collect()
     }
 
-    /// The minor units that an order which needs attention should have paid back, and has not.
-    pub(super) fn owed(&self) -> i64 {
-        match self.ending {
-            Some(_) if self.has_cause(Cause::VoidDeclined) => 0,
-            Some(_) => self.unreturned(),
-            None => self.shipping.returns.iter().filter(|back| back.refund.is_stuck()).map(|back| back.amount).sum(),
-        }
-    }
-
     pub(super) fn has_cause(&self, cause: Cause) -> bool {
         self.attention.as_ref().is_some_and(|attention| attention.cause == cause)
     }
 
     /// The minor units that a request gives back if it leads to the state `after`.
     pub(super) fn refund_until(&self, after: &OrderState, is_retry: bool) -> i64 {
-        // The cancellation of the whole order also makes the refunds that have failed.
-        let is_unwound = self.ending.is_none() && after.ending.is_some();
-        self.refundable() - after.refundable() + if is_retry || is_unwound { self.owed() } else { 0 }
+        let repeated = match (&self.ending, &after.ending) {
+            _ if is_retry => self.account().owed,
+            // The cancellation of the whole order also makes the refunds that have failed.
+            (None, Some(_)) => self.stuck_refunds(),
+            _ => 0,
+        };
+        self.refundable() - after.refundable() + repeated
     }
 }
 
@@ -98,7 +93,7 @@ impl Saga<'_> {
 
     /// The payment must know of the money, because a later cancellation refunds all that the payment has left.
     fn record_repayment(&mut self) -> Result<(), Rejection> {
-        let refund = self.money(self.state.owed())?;
+        let refund = self.money(self.state.account().owed)?;
         let is_external = self.state.is_external();
         self.emit(Fact::RefundedOutside { refund });
         if self.state.ending.is_some() {

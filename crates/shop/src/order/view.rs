@@ -14,7 +14,7 @@ use crate::{
 };
 use quorate_entity::wire;
 use quorate_http::{Api, resource::Shown, time::rfc3339};
-use serde::{Deserialize, Deserializer, Serialize, Serializer, ser};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -246,6 +246,7 @@ impl OrderView {
             let of_kind = state.shipping.returns.iter().enumerate().filter(move |(_, back)| is_shown(back));
             of_kind.map(|(at, back)| ReturnView::of(id, at, back, state)).collect::<Option<Vec<_>>>()
         };
+        let account = state.account();
         let payer = state.extras.as_ref().map(|extras| &extras.payer);
         let refunds = returns(ReturnKind::Refund)?.into_iter().map(RefundView::of).collect();
         let parcels = state.shipping.fulfillments.iter().enumerate().filter(|(_, parcel)| !parcel.lines.is_empty());
@@ -261,7 +262,7 @@ impl OrderView {
             subtotal: money(amounts::goods(&details.items)?)?,
             adjustments: details.adjustments.clone(),
             total: details.total,
-            refunded: money(state.refunded())?,
+            refunded: money(account.refunded)?,
             refundable: money(state.refundable()),
             would_refund: None,
             reservations: reservations(id, state, state.held_until_ms()),
@@ -285,7 +286,7 @@ impl OrderView {
             created_at: rfc3339(details.created_at_ms),
             updated_at: rfc3339(state.updated_at_ms),
         };
-        Some(view.with_additions(state))
+        Some(view.with_additions(state, account))
     }
 
     /// True if the order makes no further progress by itself, or if the customer must act. `Prefer: wait`
@@ -297,18 +298,6 @@ impl OrderView {
 
 pub(super) fn is_settled(status: Status, payment: PaymentTrack) -> bool {
     payment == PaymentTrack::RequiresAction || status.is_settled() && payment != PaymentTrack::Refunding
-}
-
-impl Serialize for OrderView {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let Some(extras) = &self.extras else { return Self::serialize(self, to) };
-        let mut json = Self::serialize(self, serde_json::value::Serializer).map_err(ser::Error::custom)?;
-        extras.add_to(&mut json);
-        if let Some(additions) = self.additions().map_err(ser::Error::custom)? {
-            additions.add_to(&mut json);
-        }
-        json.serialize(to)
-    }
 }
 
 impl<'de> Deserialize<'de> for OrderView {
