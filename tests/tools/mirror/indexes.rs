@@ -24,7 +24,8 @@ const FILL: &str = r#"
 fn contents(postgres: &Postgres) -> [String; 4] {
     VIEWS.map(|view| {
         let hash = "count(*) > 0, md5(string_agg(v::text, '' ORDER BY v::text))";
-        let rows = "SELECT to_jsonb(r) - '{payment,amount_due,tax_included,reservation,stocked}'::text[] FROM";
+        let rows = "SELECT to_jsonb(r) - '{payment,amount_due,tax_included,reservation,stocked}'::text[] \
+                    - '{amount_paid,amount_credited,amount_lost,amount_owed}'::text[] FROM";
         postgres.sql(&format!("SELECT {hash} FROM ({rows} quorate.{view} AS r EXCEPT {rows} new.{view} AS r) AS v"))
     })
 }

@@ -23,7 +23,9 @@ pub fn of(invariant: &str) -> Option<&'static str> {
         "receipts-confirmed" => "A majority of the replicas has the log entry that each receipt names.",
         "linearizable" => "One order of the reads and writes of each tested SKU explains all responses.",
         "stock-conserved" => "The sums of every SKU are consistent, and no adjustment happened twice.",
-        "money-conserved" => "The money that each order keeps is the price of the goods that its customer keeps.",
+        "money-conserved" => {
+            "Each order's account adds up, and it keeps the price of the goods that its customer keeps."
+        }
         "one-charge-per-order" => "The card gateway has one authorization for each payment, and the shop's sums.",
         "every-saga-ended" => "No order, payment or reservation is unfinished or needs attention.",
         "idempotent-replies-identical" => "Each repeated request got the same response as the first one.",

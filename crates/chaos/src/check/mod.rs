@@ -11,6 +11,8 @@
 //!
 //! `quorate chaos`, the simulation and the tests with real processes all use these checks.
 
+#[doc(hidden)]
+pub mod account;
 mod acknowledged;
 pub(crate) mod app;
 mod charges;

@@ -1,7 +1,8 @@
 //! CONSERVATION of money. For every payment: refunds ≤ captured ≤ amount. For every order: the money that was
-//! captured and not refunded is the price of the items that the customer has.
+//! captured and not refunded is the price of the items that the customer has, and its [`account`] adds up.
 
 use super::{
+    account,
     observe::Observed,
     targets::{Targets, ids, is_sold, payment_of},
 };
@@ -18,16 +19,20 @@ pub const INVARIANT: &str = "money-conserved";
 pub fn judge(history: &History, seen: &Observed) -> Verdict {
     let mut verdict = Verdict::new(INVARIANT);
     let targets = Targets::of(history);
+    let payments = asked_by_entity(history, "/payments");
     for (path, attempts) in &targets.orders {
         if let Some(order) = seen.found(path) {
-            check_order(&mut verdict, order, seen.found(&payment_of(path)), attempts);
+            let payment = seen.found(&payment_of(path));
+            check_order(&mut verdict, order, payment, attempts);
+            check_account(&mut verdict, order, payment, attempts);
+            check_made_once(&mut verdict, order, "payments", payments.get(path.as_str()));
         }
     }
-    let refunds = asked_refunds(history);
+    let refunds = asked_by_entity(history, "/refunds");
     for (path, attempts) in &targets.payments {
         if let Some(payment) = seen.found(path) {
             check_ledger(&mut verdict, payment, &ids(attempts));
-            check_refunds(&mut verdict, payment, refunds.get(path.as_str()).map_or(&[][..], Vec::as_slice));
+            check_made_once(&mut verdict, payment, "refunds", refunds.get(path.as_str()));
         }
     }
     verdict
@@ -49,7 +54,8 @@ fn check_order(verdict: &mut Verdict, order: &Value, payment: Option<&Value>, at
     );
     let owed = owed(order);
     let Some(payment) = payment else {
-        verdict.expect(owed == 0, || format!("{order} was never paid"), || ids(attempts));
+        let is_invoice = asked["payment"] == "external";
+        verdict.expect(owed == 0 || is_invoice, || format!("{order} was never paid"), || ids(attempts));
         return;
     };
     check_ledger(verdict, payment, &ids(attempts));
@@ -59,6 +65,20 @@ fn check_order(verdict: &mut Verdict, order: &Value, payment: Option<&Value>, at
         || format!("{kept} was captured and not refunded, but {owed} is due: {payment} for {order}"),
         || ids(attempts),
     );
+}
+
+fn check_account(verdict: &mut Verdict, order: &Value, payment: Option<&Value>, attempts: &[&Operation]) {
+    for (holds, message) in account::rules(order) {
+        verdict.expect(holds, || format!("{message}: {order}"), || ids(attempts));
+    }
+    if order["payment"] != "external" {
+        let at_gateway = ["captured", "refunded"].map(|name| payment.map_or(0, |payment| units(&payment[name])));
+        verdict.expect(
+            at_gateway == ["amount_paid", "refunded"].map(|name| units(&order[name])),
+            || format!("the account of {order} differs from its payment {payment:?}"),
+            || ids(attempts),
+        );
+    }
 }
 
 /// The amount that the shop may keep for an order, according to the order itself.
@@ -86,21 +106,22 @@ fn check_ledger(verdict: &mut Verdict, payment: &Value, operations: &[u64]) {
 
 type Asked<'a> = Vec<(&'a str, Vec<&'a Operation>)>;
 
-/// Requested refunds, each with its attempts, by the payment's path.
-fn asked_refunds(history: &History) -> BTreeMap<&str, Asked<'_>> {
-    let mut refunds: BTreeMap<&str, Asked<'_>> = BTreeMap::new();
+/// The requests whose paths end with `suffix`, each with its attempts, by the path of their entity.
+fn asked_by_entity<'a>(history: &'a History, suffix: &str) -> BTreeMap<&'a str, Asked<'a>> {
+    let mut asked: BTreeMap<&str, Asked<'_>> = BTreeMap::new();
     for ((_, path, key), attempts) in history.by_key() {
-        if let Some(payment) = path.strip_suffix("/refunds") {
-            refunds.entry(payment).or_default().push((key, attempts));
+        if let Some(entity) = path.strip_suffix(suffix) {
+            asked.entry(entity).or_default().push((key, attempts));
         }
     }
-    refunds
+    asked
 }
 
-/// Each key is one refund. There must be at least as many refunds as were granted, and at most as many as may have
-/// been.
-fn check_refunds(verdict: &mut Verdict, payment: &Value, asked: &[(&str, Vec<&Operation>)]) {
-    let made = lines(&payment["refunds"]).count();
+/// Each key is one entry of the entity's `list`. There must be at least as many entries as were granted, and at most as
+/// many as may have been.
+fn check_made_once(verdict: &mut Verdict, entity: &Value, list: &str, asked: Option<&Asked<'_>>) {
+    let asked = asked.map_or(&[][..], Vec::as_slice);
+    let made = lines(&entity[list]).count();
     let any = |attempts: &[&Operation], good: fn(&Operation) -> bool| attempts.iter().any(|attempt| good(attempt));
     let granted = asked.iter().filter(|(_, all)| any(all, |attempt| attempt.acknowledged().is_some()));
     let granted = granted.count();
@@ -108,7 +129,7 @@ fn check_refunds(verdict: &mut Verdict, payment: &Value, asked: &[(&str, Vec<&Op
     let possible = granted + asked.iter().filter(|(_, all)| unknown(all)).count();
     verdict.expect(
         (granted..=possible).contains(&made),
-        || format!("{made} refunds where {granted} were granted: {payment}"),
+        || format!("{made} {list} where {granted} were granted: {entity}"),
         || asked.iter().flat_map(|(_, all)| ids(all)).collect(),
     );
 }
@@ -143,7 +164,17 @@ mod tests {
 
     fn order(status: &str) -> Value {
         let payment_id = (status != "rejected").then_some("pay_1");
-        json!({"status": status, "items": items(), "total": money(600), "payment_id": payment_id, "returns": []})
+        let order = json!({
+            "status": status, "items": items(), "total": money(600), "payment_id": payment_id, "returns": [],
+            "amount_credited": money(0), "amount_lost": money(0), "amount_owed": money(0),
+        });
+        with_account(order, if status == "cancelled" || status == "rejected" { 0 } else { 600 }, 0)
+    }
+
+    fn with_account(mut order: Value, paid: i64, refunded: i64) -> Value {
+        order["amount_paid"] = money(paid);
+        order["refunded"] = money(refunded);
+        order
     }
 
     fn payment(captured: i64, refunded: i64) -> Value {
@@ -166,9 +197,9 @@ mod tests {
         let good = [
             (order("confirmed"), Some(payment(600, 0))),
             (order("cancelled"), Some(payment(0, 0))),
-            (order("cancelled"), Some(payment(600, 600))),
+            (with_account(order("cancelled"), 600, 600), Some(payment(600, 600))),
             (order("rejected"), None),
-            (partly, Some(payment(600, 100))),
+            (with_account(partly, 600, 100), Some(payment(600, 100))),
         ];
         for (order, payment) in good {
             let verdict = judged(order, payment);
@@ -188,6 +219,8 @@ mod tests {
             // Cancelled but not refunded, or refunded twice.
             (order("cancelled"), Some(payment(600, 0))),
             (order("cancelled"), Some(payment(600, 1200))),
+            // The account hides a charge that was refunded.
+            (order("cancelled"), Some(payment(600, 600))),
             // Charged twice.
             (order("confirmed"), Some(payment(1200, 0))),
             (dear, Some(payment(600, 0))),
@@ -205,10 +238,12 @@ mod tests {
             order[field] = value;
             (order, Some(payment(600, 0)))
         };
+        let mut in_euros = payment(600, 0);
+        in_euros["amount"]["currency"] = "EUR".into();
         let bad = [
             changed("items", json!([{"quantity": 1, "unit_price": 600}])),
             changed("payment_id", json!("pay_2")),
-            changed("total", json!({"amount": 600, "currency": "EUR"})),
+            (order("confirmed"), Some(in_euros)),
             (order("rejected"), Some(payment(0, 0))),
             (order("cancelled"), None),
         ];
@@ -216,6 +251,25 @@ mod tests {
             let verdict = judged(order, payment);
             assert_eq!(verdict.violations.len(), 1, "{verdict:?}");
         }
+    }
+
+    #[test]
+    fn a_payment_of_an_invoice_is_recorded_once_per_key() {
+        let path = format!("/v1/orders/{}", derived_id("ord_", "/v1/orders", "k"));
+        let holds_with = |recorded: usize| {
+            let paid = 100 * recorded as i64;
+            let mut invoice = with_account(order("confirmed"), paid, 0);
+            invoice["payment"] = "external".into();
+            invoice["payment_id"] = Value::Null;
+            invoice["payment_status"] = "due".into();
+            invoice["amount_due"] = money(600 - paid);
+            invoice["payments"] = vec![json!({"amount": money(100)}); recorded].into();
+            let placed = posted(0, "/v1/orders", "k", json!({"items": items(), "payment": "external"}), 201, json!({}));
+            let pay = |id| posted(id, &format!("{path}/payments"), "p", json!({}), 200, json!({}));
+            let seen = Observed { entities: [(path.clone(), everywhere(invoice))].into(), ..Observed::default() };
+            judge(&history(vec![placed, pay(1), pay(2)]), &seen).holds()
+        };
+        assert_eq!([0, 1, 2].map(holds_with), [false, true, false]);
     }
 
     fn refunded(listed: usize, operations: Vec<Operation>) -> Verdict {

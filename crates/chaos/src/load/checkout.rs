@@ -1,4 +1,4 @@
-//! Customers: they place orders, retry, repeat requests, cancel, and return items.
+//! Customers: they place orders, retry, repeat requests, cancel, return items, and pay invoices.
 
 use super::{Workload, client::Client, skus};
 use crate::history::Outcome;
@@ -40,7 +40,7 @@ pub(super) async fn run(mut client: Client) {
         if let Some(placed) = place(&mut client, key, &order).await
             && let Some(id) = placed["id"].as_str()
         {
-            go_on(&mut client, id).await;
+            go_on(&mut client, id, order["payment"] == "external").await;
         }
         match client.workload() {
             Workload::HotSku if client.one_in(40) => deliver(&mut client).await,
@@ -74,16 +74,28 @@ fn draw_order(client: &mut Client) -> Value {
     };
     let items: Vec<Value> = (0..lines).map(item).collect();
     let customer = format!("customer-{}", client.draw(7));
-    json!({"customer_id": customer, "currency": "USD", "payment_method": client.pick(&CARDS), "items": items})
+    let mut order = json!({"customer_id": customer, "currency": "USD", "items": items});
+    if client.workload() == Workload::Checkout && client.one_in(10) {
+        order["payment"] = "external".into();
+    } else {
+        order["payment_method"] = client.pick(&CARDS).into();
+    }
+    order
 }
 
-/// The action after an order was placed. Usually there is none.
-async fn go_on(client: &mut Client, id: &str) {
+/// The action after an order was placed. An order that is paid by card usually has none.
+async fn go_on(client: &mut Client, id: &str, is_invoice: bool) {
     match client.draw(8) {
         0 => cancel(client, id).await,
-        1 => send_and_take_back(client, id).await,
+        1 => _ = send_and_take_back(client, id).await,
         2 => {
             client.get(format!("/v1/orders/{id}")).await;
+        }
+        3.. if is_invoice => {
+            // A return after the payment would leave money owed, which needs attention.
+            if let Some(order) = send_and_take_back(client, id).await {
+                pay_invoice(client, id, &order["amount_due"]).await;
+            }
         }
         _ => {}
     }
@@ -97,18 +109,35 @@ async fn cancel(client: &mut Client, id: &str) {
     }
 }
 
-/// Waits until the order is confirmed, reports it as fully shipped, and returns some of it.
-async fn send_and_take_back(client: &mut Client, id: &str) {
-    let Some(order) = confirmed(client, id).await else { return };
+/// Waits until the order is confirmed, reports it as fully shipped, and returns some of it. The result is the order after
+/// that, if every step was acknowledged.
+async fn send_and_take_back(client: &mut Client, id: &str) -> Option<Value> {
+    let order = confirmed(client, id).await?;
     let key = client.key("fulfill");
-    let sent = client.post(format!("/v1/orders/{id}/fulfillments"), key, &json!({})).await;
-    if !matches!(sent, Some((200, _))) || client.one_in(3) {
-        return;
+    let (200, sent) = client.post(format!("/v1/orders/{id}/fulfillments"), key, &json!({})).await? else { return None };
+    if client.one_in(3) {
+        return Some(sent);
     }
     let (key, path) = (client.key("return"), format!("/v1/orders/{id}/returns"));
     let body = json!({"items": [{"sku": order["items"][0]["sku"], "quantity": 1}], "reason": "chipped"});
-    client.post(path.clone(), key.clone(), &body).await;
+    let returned = client.post(path.clone(), key.clone(), &body).await;
     // Repeating the request must not refund twice.
+    if client.one_in(2) {
+        client.post(path, key, &body).await;
+    }
+    returned.filter(|(status, _)| *status == 200).map(|(_, order)| order)
+}
+
+/// Pays all that is due, or half of it.
+async fn pay_invoice(client: &mut Client, id: &str, due: &Value) {
+    let amount = due["amount"].as_i64().unwrap_or(0) / client.pick(&[1, 2]);
+    if amount == 0 {
+        return;
+    }
+    let (key, path) = (client.key("transfer"), format!("/v1/orders/{id}/payments"));
+    let body = json!({"amount": {"amount": amount, "currency": due["currency"]}});
+    client.post(path.clone(), key.clone(), &body).await;
+    // Repeating the request must not record the money twice.
     if client.one_in(2) {
         client.post(path, key, &body).await;
     }

@@ -18,7 +18,7 @@ const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout TO '3s'";
 /// The pause after an attempt that did not get its locks.
 const RETRY_PAUSE: Duration = Duration::from_secs(60);
 /// The last column of each view that has gained columns.
-const LAST_COLUMNS: [(&str, &str); 2] = [("orders", "reservation"), ("order_items", "stocked")];
+const LAST_COLUMNS: [(&str, &str); 2] = [("orders", "amount_owed"), ("order_items", "stocked")];
 
 impl Database {
     pub async fn upgrade_if_due(&mut self, progress: &mut Progress<'_>) -> Result<(), Setback> {

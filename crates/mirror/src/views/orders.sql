@@ -22,5 +22,9 @@ SELECT id,
        (SELECT coalesce(sum((line->>'amount')::bigint), 0)::bigint
         FROM jsonb_array_elements(data->'adjustments') AS line
         WHERE line->>'included' = 'true') AS tax_included,
-       data->>'reservation' AS reservation
+       data->>'reservation' AS reservation,
+       (data->'amount_paid'->>'amount')::bigint AS amount_paid,
+       (data->'amount_credited'->>'amount')::bigint AS amount_credited,
+       (data->'amount_lost'->>'amount')::bigint AS amount_lost,
+       (data->'amount_owed'->>'amount')::bigint AS amount_owed
 FROM {order} AS o

@@ -11,6 +11,12 @@ use futures::{Stream, StreamExt, TryStreamExt, stream};
 use quorate_runtime::cluster::Place;
 use serde::Serialize;
 use serde_json::Value;
+use std::iter;
+
+/// Maximum length of a cell in Excel, in UTF-16 code units.
+const EXCEL_CELL_MAX: usize = 32_767;
+/// The rows of a page are encoded and sent in chunks of about this size, because one entry can have many rows.
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// The form of an export.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,7 +25,7 @@ pub enum Format {
     Csv,
     /// One JSON object per line.
     JsonLines,
-    /// CSV with a byte order mark, in which text that looks like a number stays text.
+    /// CSV with a byte order mark, in which text that looks like a number stays text, and every cell fits Excel.
     Excel,
 }
 
@@ -44,6 +50,8 @@ pub trait Columns: Serialize {
     const COLUMNS: &'static [(&'static str, &'static str)];
     /// The names of further columns, with numbers that are computed.
     const FIGURES: &'static [&'static str] = &[];
+    /// The text in place of a value that is too long for a cell of Excel. It says where the value is.
+    const TOO_LONG: &'static str = "too long for a cell; export with format=jsonl";
 
     /// The cells of [`Self::FIGURES`].
     fn figures(&self) -> Vec<String> {
@@ -62,6 +70,22 @@ where
     V: Columns + Send + 'static,
     F: Future<Output = Result<Part<V>, Problem>> + Send,
 {
+    export_rows(format, name, read, iter::once).await
+}
+
+/// Like [`export`], with the rows that `rows_of` makes of each entry.
+pub async fn export_rows<V, F, R>(
+    format: Format,
+    name: &str,
+    read: impl Fn(Option<Place>) -> F + Send + 'static,
+    rows_of: fn(V) -> R,
+) -> Result<Response, Problem>
+where
+    V: Send + 'static,
+    F: Future<Output = Result<Part<V>, Problem>> + Send,
+    R: Iterator + Send + 'static,
+    R::Item: Columns,
+{
     // The first page is read before the response begins, so that its error has a status.
     let first = read(None).await?;
     let rest = stream::try_unfold((Some(first), None, read), |(ready, after, read)| async move {
@@ -73,22 +97,35 @@ where
         let after = part.found.last().filter(|_| part.has_more).map(|entry| entry.place.clone());
         Ok::<_, Problem>(Some((part, (None, after, read))))
     });
-    let names = V::COLUMNS.iter().map(|(name, _)| name).chain(V::FIGURES);
+    let names = R::Item::COLUMNS.iter().map(|(name, _)| name).chain(R::Item::FIGURES);
     let head = match format {
         Format::Csv => csv_line(names),
         // Without the mark, Excel reads the file in the encoding of its system.
         Format::Excel => ["\u{feff}".as_bytes(), &csv_line(names)].concat(),
         Format::JsonLines => Vec::new(),
     };
-    let lines = rest.map_ok(move |part| {
-        let lines = part.found.iter().map(|entry| match format {
-            Format::Csv | Format::Excel => csv_line(cells(&entry.view, format)),
-            Format::JsonLines => json_line(&entry.view),
+    let pages = rest.map_ok(move |part| {
+        let rows = part.found.into_iter().flat_map(move |entry| rows_of(entry.view));
+        let lines = rows.map(move |row| match format {
+            Format::Csv | Format::Excel => csv_line(cells(&row, format)),
+            Format::JsonLines => json_line(&row),
         });
-        Bytes::from(lines.collect::<Vec<_>>().concat())
+        stream::iter(chunks(lines).map(Ok::<_, Problem>))
     });
     let head = stream::once(async { Ok(Bytes::from(head)) });
-    Ok(respond(format, name, head.chain(lines.map_err(|problem| problem.detail))))
+    Ok(respond(format, name, head.chain(pages.try_flatten().map_err(|problem| problem.detail))))
+}
+
+fn chunks(mut lines: impl Iterator<Item = Vec<u8>>) -> impl Iterator<Item = Bytes> {
+    iter::from_fn(move || {
+        let mut chunk = lines.next()?;
+        while chunk.len() < CHUNK_BYTES
+            && let Some(line) = lines.next()
+        {
+            chunk.extend(line);
+        }
+        Some(chunk.into())
+    })
 }
 
 fn respond(format: Format, name: &str, body: impl Stream<Item = Result<Bytes, String>> + Send + 'static) -> Response {
@@ -109,7 +146,11 @@ fn cells<V: Columns>(view: &V, format: Format) -> impl Iterator<Item = String> +
         Some(Value::String(text)) => text::escape(text, format == Format::Excel),
         Some(other) => other.to_string(),
     });
-    cells.chain(view.figures())
+    let fit = move |cell: String| {
+        let is_too_long = format == Format::Excel && cell.encode_utf16().count() > EXCEL_CELL_MAX;
+        if is_too_long { V::TOO_LONG.to_owned() } else { cell }
+    };
+    cells.map(fit).chain(view.figures())
 }
 
 fn csv_line(cells: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Vec<u8> {
@@ -128,6 +169,33 @@ fn json_line(view: &impl Serialize) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[derive(Serialize)]
+    struct Note(String);
+
+    impl Columns for Note {
+        const COLUMNS: &'static [(&'static str, &'static str)] = &[("text", "")];
+    }
+
+    #[test]
+    fn only_excel_replaces_a_cell_that_is_too_long_for_it() {
+        let cell = |text: &str, format| cells(&Note(text.to_owned()), format).collect::<String>();
+        let longest = "ä".repeat(EXCEL_CELL_MAX);
+        assert_eq!(cell(&longest, Format::Excel), longest);
+        // Excel counts an emoji twice, and the apostrophe before a formula once.
+        for text in [format!("{longest}a"), "🎁".repeat(EXCEL_CELL_MAX / 2 + 1), "=".repeat(EXCEL_CELL_MAX)] {
+            assert_eq!(cell(&text, Format::Excel), Note::TOO_LONG);
+            assert!(cell(&text, Format::Csv).ends_with(&text));
+        }
+    }
+
+    #[test]
+    fn chunks_have_all_lines_and_a_bounded_size() {
+        let lines = (0..=u8::MAX).map(|byte| vec![byte; 1000]);
+        let sent: Vec<_> = chunks(lines.clone()).collect();
+        assert!(sent.iter().all(|chunk| chunk.len() < CHUNK_BYTES + 1000));
+        assert_eq!(sent.concat(), lines.flatten().collect::<Vec<_>>());
+    }
 
     #[test]
     fn cells_are_quoted_where_they_must_be() {

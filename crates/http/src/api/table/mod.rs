@@ -19,7 +19,7 @@ mod upload;
 
 pub use encoding::Decoded;
 pub use errors::{Errors, Position, excerpt};
-pub use export::{Columns, Format, export};
+pub use export::{Columns, Format, export, export_rows};
 pub use header::{Table, column_key};
 pub use number::whole_number;
 pub use records::{Malformed, Record, Records, SEPARATORS, line_ends};
