@@ -81,6 +81,7 @@ async fn ready(shop: &Shop, post: &str, tag: &str) -> Ready {
         }
         "/v1/orders/{id}/refunds" => Ready::new(&(confirmed(shop, tag).await + "/refunds"), part(300), part(299)),
         "/v1/orders/{id}/payments" => Ready::new(&(invoiced(shop, tag).await + "/payments"), part(300), part(299)),
+        "/v1/orders/{id}/credits" => Ready::new(&(invoiced(shop, tag).await + "/credits"), part(300), part(299)),
         "/v1/orders/{id}/resolve" => {
             let order = invoiced(shop, tag).await;
             for action in ["payments", "refunds"] {

@@ -1,7 +1,8 @@
 //! The members of an order's JSON that [`OrderView`] has no fields for. `compat::order` attaches them to the view.
 
 use super::{
-    OrderState, OrderView, PaymentTrack, Status, StockTrack, account::Account, resolve::Resolution, terms::Terms,
+    OrderState, OrderView, PaymentTrack, Status, StockTrack, account::Account, external::receipt_id,
+    resolve::Resolution, terms::Terms,
 };
 use crate::{Currency, Money, money};
 use quorate_http::time::rfc3339;
@@ -31,6 +32,10 @@ struct Members {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(inline)]
     payments: Option<Vec<RecordedPayment>>,
+    /// The credits that staff have given, oldest first. Only with `"payment": "external"`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(inline)]
+    credits: Option<Vec<GivenCredit>>,
     /// While the order needs attention: the actions that `POST …/resolve` accepts.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(inline)]
@@ -62,12 +67,28 @@ struct WithAmounts<'a> {
 /// Money that has arrived outside the gateway.
 #[derive(Serialize, Deserialize, ToSchema)]
 struct RecordedPayment {
+    /// The id of the recorded payment. It ends in its number within the order, from 1.
+    #[schema(example = "rcp_6h303vaz912sekgbtnhkqjstc6_1")]
+    id: String,
     /// The money that has arrived.
     amount: Money,
     /// The text that the request gave.
     #[serde(skip_serializing_if = "Option::is_none")]
     reference: Option<String>,
     /// When the payment was recorded.
+    #[schema(format = DateTime)]
+    created_at: String,
+}
+
+/// A part of the debt that staff have waived.
+#[derive(Serialize, Deserialize, ToSchema)]
+struct GivenCredit {
+    /// The money that the customer no longer has to pay.
+    amount: Money,
+    /// The reason that the request gave.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
+    /// When the credit was given.
     #[schema(format = DateTime)]
     created_at: String,
 }
@@ -116,13 +137,22 @@ impl OrderView {
         }
         if books.terms.is_external {
             members.amount_due = Money::new(account.due, self.currency).ok();
-            let payments = books.receipts.iter().map(|receipt| RecordedPayment {
+            let payments = state.receipts().map(|(at, receipt)| RecordedPayment {
+                id: receipt_id(&self.id, at),
                 amount: receipt.amount,
                 reference: receipt.reference.clone(),
                 created_at: rfc3339(receipt.at_ms),
             });
             members.payments = Some(payments.collect());
-            if state.payment == PaymentTrack::Unknown {
+            let credits = books.credits.iter().map(|credit| GivenCredit {
+                amount: credit.amount,
+                reason: credit.reason.clone(),
+                created_at: rfc3339(credit.at_ms),
+            });
+            members.credits = Some(credits.collect());
+            // A return lowers the amount due one event before it changes the track, and a webhook can show that state.
+            let is_confirmed = state.stock == StockTrack::Committed && state.ending.is_none();
+            if is_confirmed || state.payment == PaymentTrack::Unknown {
                 self.payment_status = state.external_track();
             }
         }

@@ -1,6 +1,10 @@
 //! The terms of an order, and the sums that its shipments and refunds do not show.
 
-use super::{OrderState, external::Receipt, terms::Terms};
+use super::{
+    OrderState,
+    external::{Credit, Receipt},
+    terms::Terms,
+};
 use serde::{Deserialize, Serialize};
 
 /// All amounts are minor units. The names and the order of the fields are stored.
@@ -11,12 +15,15 @@ pub(crate) struct Books {
     pub unstocked_legs: usize,
     /// The money that has arrived outside the gateway, oldest first.
     pub receipts: Vec<Receipt>,
-    /// The sum by which returns and cancellations have lowered the amount due.
+    /// The sum by which credits, returns and cancellations have lowered the amount due.
     pub waived: i64,
     /// The sum by which the chosen refunds are less than the computed ones.
     pub withheld: i64,
     /// The sum of the lost disputes, while there are any; `None` stands for the order's total.
     pub charged_back: Option<i64>,
+    /// Oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub credits: Vec<Credit>,
 }
 
 static EMPTY: Books = Books {
@@ -32,6 +39,7 @@ static EMPTY: Books = Books {
     waived: 0,
     withheld: 0,
     charged_back: None,
+    credits: Vec::new(),
 };
 
 impl OrderState {

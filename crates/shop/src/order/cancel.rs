@@ -1,17 +1,35 @@
 //! Cancellations of a whole order, or of some of its units.
+//!
+//! A whole order is unwound, which gives all its money back. If staff choose a smaller refund, the shop keeps a *fee*. The
+//! order is then not unwound: it cancels its units as it would some of them, and is `cancelled` because none is left.
 
 use super::{
-    Action, Ending, Fact, Rejection, ReturnKind, Status, StockTrack, conflict::Conflict, fulfill::is_all,
-    input::Cancellation, saga::Saga, shipping::return_id,
+    Action, Ending, Fact, OrderState, Reason, Rejection, ReturnKind, Status, StockTrack, conflict::Conflict,
+    fulfill::is_all, input::Cancellation, redaction::REQUESTED, saga::Saga, shipping::return_id,
 };
-use crate::stock::Leg;
+use crate::{Money, stock::Leg};
+
+impl OrderState {
+    pub(super) fn is_cancelled_with_fee(&self) -> bool {
+        self.ending.is_none() && self.goods_status() == Status::Cancelled
+    }
+
+    /// The reason why the order has ended, or is about to.
+    pub(super) fn reason(&self) -> Option<Reason> {
+        if !self.is_cancelled_with_fee() {
+            return self.ending.as_ref().map(|ending| ending.reason.clone());
+        }
+        let last = self.shipping.returns.iter().rfind(|back| back.kind == ReturnKind::Cancellation)?;
+        Some(Reason::new(REQUESTED, last.reason.as_deref().unwrap_or(REQUESTED)))
+    }
+}
 
 impl Saga<'_> {
     pub(super) fn cancel(&mut self, cancellation: Cancellation) -> Result<(), Rejection> {
-        let Cancellation { items, reason, restock, is_strict } = cancellation;
+        let Cancellation { items, reason, restock, is_strict, refund } = cancellation;
         let before = self.state.goods_status();
         if is_strict {
-            self.cancel_items(items, reason, restock)?;
+            self.cancel_items(items, reason, restock, refund)?;
         } else {
             self.cancel_or_resolve(reason)?;
         }
@@ -26,8 +44,8 @@ impl Saga<'_> {
         let is_stuck = state.shipping.returns.iter().any(|back| back.refund.is_stuck());
         let is_lost = state.has_lost_dispute() && state.dispute_attention().is_some();
         match state.status {
-            Status::PartiallyFulfilled => self.cancel_items(Vec::new(), reason, true)?,
-            Status::NeedsAttention if state.is_external() => self.cancel_items(Vec::new(), reason, true)?,
+            Status::PartiallyFulfilled => self.cancel_items(Vec::new(), reason, true, None)?,
+            Status::NeedsAttention if state.is_external() => self.cancel_items(Vec::new(), reason, true, None)?,
             Status::NeedsAttention if state.ending.is_some() => self.emit(Fact::CompensationResumed),
             Status::NeedsAttention if is_lost || state.is_held_as_refunded() && !is_stuck => self.close(reason)?,
             Status::NeedsAttention if state.has_lost_dispute() => self.retry_refunds(),
@@ -41,8 +59,14 @@ impl Saga<'_> {
     }
 
     /// Cancels units that are not shipped; all of them if `items` is empty. If nothing is left to ship and nothing was
-    /// shipped, that cancels the order, and so refunds the shipping too.
-    pub(super) fn cancel_items(&mut self, items: Vec<Leg>, reason: String, restock: bool) -> Result<(), Rejection> {
+    /// shipped, that cancels the order, and so refunds the shipping too. `chosen` replaces the computed refund.
+    pub(super) fn cancel_items(
+        &mut self,
+        items: Vec<Leg>,
+        reason: String,
+        restock: bool,
+        chosen: Option<Money>,
+    ) -> Result<(), Rejection> {
         self.may(Action::Cancel)?;
         let from = self.state.status;
         let left = self.state.left_to_fulfill();
@@ -53,9 +77,12 @@ impl Saga<'_> {
         };
         let items = self.choose(Action::Cancel, items, &left)?;
         let is_last = is_all(&items, &left);
+        let all = self.money(self.state.due() + self.state.left_to_refund())?;
         match self.state.goods_status() {
             status if status == Status::NeedsAttention || items.is_empty() => return Err(refusal),
             Status::PartiallyFulfilled => {}
+            Status::Confirmed if chosen.is_some_and(|chosen| chosen != all) => {}
+            status if status != Status::Confirmed && chosen.is_some() => return Err(Conflict::NotConfirmed.into()),
             _ if is_last => {
                 self.unwind(reason);
                 return if restock { Ok(()) } else { self.write_off(&items) };
@@ -65,7 +92,7 @@ impl Saga<'_> {
         }
         self.check_count(is_last)?;
         let (price, value) = self.state.value_of(&items, ReturnKind::Cancellation, false)?;
-        let value = self.after_chargeback(value)?;
+        let value = self.refund_of_units(value, chosen)?;
         let owed = self.lower_due(value)?;
         let given = self.given_back(items, price, owed, Some(reason))?;
         self.clear_shelves(&given.return_id, &given.items);
@@ -78,16 +105,17 @@ impl Saga<'_> {
         Ok(())
     }
 
-    /// The cancellation of the rest is announced as `order.fulfilled`, so `order.updated` needs a fact of its own.
+    /// The last cancellation is announced by its status, so `order.updated` needs a fact of its own.
     pub(super) fn announce_end_of_shipping(&mut self, before: Status) {
-        if before == Status::PartiallyFulfilled && self.state.goods_status() != before {
+        let has_ended = before == Status::PartiallyFulfilled || self.state.is_cancelled_with_fee();
+        if has_ended && self.state.goods_status() != before {
             self.emit(Fact::ShippingEnded);
         }
     }
 
     /// Cancels the whole order at a client's request.
     fn unwind(&mut self, reason: String) {
-        self.emit(Fact::CompensationStarted { ending: Ending::cancelled("requested", reason) });
+        self.emit(Fact::CompensationStarted { ending: Ending::cancelled(REQUESTED, reason) });
         if self.state.has_lost_dispute() {
             self.emit(Fact::DisputeClosed);
         }

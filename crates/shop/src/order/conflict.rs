@@ -16,19 +16,28 @@ pub(crate) enum Conflict {
     NoFulfillment,
     AmountCurrency,
     RefundCurrency,
+    NothingToCredit,
+    CreditMoreThanDue,
+    TooManyCredits,
+    NoPayment,
+    PaymentNotUndoable,
+    NotConfirmed,
 }
 
 impl Conflict {
     pub fn problem(self, detail: &str) -> Problem {
         let reason = match self {
             Self::ActionNotPossible => "action-not-possible",
-            Self::NothingDue => "nothing-due",
-            Self::MoreThanDue => "more-than-due",
+            Self::NothingDue | Self::NothingToCredit => "nothing-due",
+            Self::MoreThanDue | Self::CreditMoreThanDue => "more-than-due",
             Self::TooManyPayments => "too-many-payments",
             Self::FulfillmentNotUndoable => "fulfillment-not-undoable",
             Self::StockNotHeld => "stock-not-held",
             Self::RedactedContact | Self::RedactedTracking => "redacted",
-            Self::NoFulfillment => return Problem::new(Code::NotFound, detail),
+            Self::TooManyCredits => "too-many-credits",
+            Self::PaymentNotUndoable => "payment-not-undoable",
+            Self::NotConfirmed => "not-confirmed",
+            Self::NoFulfillment | Self::NoPayment => return Problem::new(Code::NotFound, detail),
             Self::AmountCurrency => return Problem::field(Code::ValidationFailed, "amount.currency", detail),
             Self::RefundCurrency => return Problem::field(Code::ValidationFailed, "refund.currency", detail),
         };

@@ -101,7 +101,7 @@ impl Saga<'_> {
     /// Ends the hold of an order whose money has gone back. Nothing more is shipped.
     pub(super) fn close(&mut self, reason: String) -> Result<(), Rejection> {
         if matches!(self.state.goods_status(), Status::Confirmed | Status::PartiallyFulfilled) {
-            self.cancel_items(Vec::new(), reason, true)?;
+            self.cancel_items(Vec::new(), reason, true, None)?;
         }
         if self.state.has_lost_dispute() && self.state.dispute_attention().is_some() {
             self.emit(Fact::DisputeClosed);

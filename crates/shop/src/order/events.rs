@@ -5,7 +5,7 @@ use crate::{
     Order,
     history::Event,
     timeline::unfold,
-    webhooks::events::{UPDATED, apply, type_of},
+    webhooks::events::{PAID, UPDATED, apply, type_of},
 };
 use quorate_http::problem::Problem;
 use quorate_runtime::cluster::{Consistency, EntityRef, Recorded};
@@ -65,9 +65,10 @@ impl Events {
 
     fn shown(&mut self, recorded: &Recorded<Decided>) -> Result<Event, Problem> {
         let Recorded { sequence, at_ms, event } = recorded;
-        // Releases have listed a cancellation of items under the name of its step.
+        // Releases have listed a cancellation of items and the last payment under the names of their steps.
         let is_cancellation = matches!(event.fact, Fact::RestCancelled(_) | Fact::RestWrittenOff(_));
-        let word = apply::<Order>(&mut self.state, event).filter(|word| !is_cancellation || *word != UPDATED);
+        let word = apply::<Order>(&mut self.state, event);
+        let word = word.filter(|word| *word != PAID && !(is_cancellation && *word == UPDATED));
         self.read = *sequence;
         let mut shown = Event::of(self.order.id(), *sequence, *at_ms, &fact_json(&event.fact))?;
         let kind = type_of::<Order>(word.unwrap_or(&shown.kind));

@@ -27,6 +27,8 @@ pub(crate) enum Request {
     Return { items: Vec<Leg>, reason: Option<String>, terms: ReturnTerms, refund: Option<Money> },
     Refund { amount: Option<Money>, reason: Option<String> },
     RecordPayment { amount: Money, reference: Option<String> },
+    UndoPayment { payment_id: String },
+    Credit { amount: Money, reason: Option<String> },
     Resolve(Resolution),
 }
 
@@ -37,6 +39,8 @@ pub(crate) struct Cancellation {
     pub restock: bool,
     /// The request cancels, or is rejected. It never resolves an order that needs attention instead.
     pub is_strict: bool,
+    /// Replaces the computed refund.
+    pub refund: Option<Money>,
 }
 
 /// A message from a stock, a reservation, the payment or a timer. [`super::Command`] describes the fields.

@@ -197,6 +197,29 @@ pub enum Command {
         /// The minor units that the payment has refunded.
         refunded: i64,
     },
+    /// From a client: the customer no longer has to pay this amount. This command and all later ones need format 6.
+    Credit {
+        /// The amount, in the order's currency.
+        amount: Money,
+        /// The client's reason for the credit.
+        reason: Option<String>,
+    },
+    /// From a client: a payment was recorded by mistake.
+    UndoPayment {
+        /// The id of the recorded payment.
+        payment_id: String,
+    },
+    /// Like a strict `CancelWith`, with a chosen refund.
+    CancelFor {
+        /// The units to cancel. An empty list means all that are not shipped.
+        items: Vec<Leg>,
+        /// The client's reason for the cancellation.
+        reason: String,
+        /// False writes the units off.
+        restock: bool,
+        /// Replaces the computed refund. It may be 0.
+        refund: Money,
+    },
 }
 
 /// The choices of a return.
@@ -505,7 +528,7 @@ pub enum Fact {
         /// The money that they have paid.
         refund: Money,
     },
-    /// Staff have chosen the refund of the return that follows.
+    /// Staff have chosen the refund of the return or cancellation that follows.
     RefundChosen {
         /// The computed refund minus the chosen one, in minor units.
         withheld: i64,
@@ -514,7 +537,7 @@ pub enum Fact {
     RestWrittenOff(GivenBack),
     /// The units of an order that is unwound stay out of stock.
     StockWrittenOff,
-    /// A cancellation has left nothing to ship of an order that was shipped in part.
+    /// A cancellation has left nothing to ship, and the order is not unwound.
     ShippingEnded,
     /// A shipment was recorded by mistake. Its units are to be shipped again.
     FulfillmentUndone {
@@ -525,6 +548,22 @@ pub enum Fact {
     ChargedBack {
         /// The money that the customer's bank has taken back.
         amount: Money,
+    },
+    /// Staff have lowered the amount due. This fact and all later ones need format 6.
+    Credited {
+        /// The money that the customer no longer has to pay.
+        amount: Money,
+        /// The client's reason.
+        reason: Option<String>,
+    },
+    /// A payment was recorded by mistake. Its money has never arrived.
+    PaymentUndone {
+        /// The id of the recorded payment.
+        payment_id: String,
+        /// The amount that was recorded.
+        amount: Money,
+        /// The part of it that was owed back to the customer, and does not become due again.
+        credited: Money,
     },
 }
 

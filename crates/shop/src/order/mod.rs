@@ -19,8 +19,8 @@
 //! The stocks hold an order's units until it commits or undoes them. So no stock can refuse the commit of a paid
 //! order, and the order needs no answer to it.
 //!
-//! Invariants: the status changes only as [`Status::allowed`] permits; an order ends only when no stock
-//! is reserved and no money is held for it, or when all of both is taken; per SKU
+//! Invariants: the status changes only as [`Status::allowed`] permits, except by corrections and by a cancellation with a
+//! fee; an order ends only when no stock is reserved and no money is held for it, or when all of both is taken; per SKU
 //! `returned ≤ fulfilled ≤ ordered`; the refunds that were made never exceed the total.
 
 pub(crate) mod account;
@@ -40,6 +40,7 @@ pub(crate) mod external;
 mod extras;
 mod fulfill;
 pub(crate) mod input;
+mod invoice_routes;
 pub(crate) mod lists;
 mod messages;
 mod outside;

@@ -126,15 +126,16 @@ impl ReturnForm {
 impl CancelForm {
     /// Builds the command, or reports all wrong fields at once.
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
+        let (items, reason) = self.check()?;
+        Ok(if items.is_empty() { Command::Cancel { reason } } else { Command::CancelItems { items, reason } })
+    }
+
+    /// The items and the reason.
+    pub(super) fn check(self) -> Result<(Vec<Leg>, String), Vec<FieldError>> {
         let mut checks = Checks::default();
         let items = check_items(&mut checks, self.items);
         let reason = self.reason.inspect(|reason| checks.text("reason", reason, REASON_CHARS_MAX));
-        let reason = reason.unwrap_or_else(|| "requested".to_owned());
-        checks.finish(if items.is_empty() {
-            Command::Cancel { reason }
-        } else {
-            Command::CancelItems { items, reason }
-        })
+        checks.finish((items, reason.unwrap_or_else(|| "requested".to_owned())))
     }
 }
 

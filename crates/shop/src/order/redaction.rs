@@ -109,6 +109,7 @@ impl OrderState {
         self.shipping.returns.iter_mut().filter(|back| !back.is_outside()).for_each(|back| back.reason = None);
         if let Some(books) = &mut self.books {
             books.receipts.iter_mut().for_each(|receipt| receipt.reference = None);
+            books.credits.iter_mut().for_each(|credit| credit.reason = None);
         }
         self.updated_at_ms = now_ms;
         self.redacted_at_ms = Some(now_ms);
@@ -126,6 +127,7 @@ impl Fact {
             | Self::RestWrittenOff(given)
             | Self::RefundRequested(given) => given.reason = None,
             Self::PaymentRecorded { reference, .. } => *reference = None,
+            Self::Credited { reason, .. } => *reason = None,
             Self::CompensationStarted { ending } => ending.redact(),
             _ => {}
         }
@@ -150,6 +152,7 @@ impl Fact {
             | Self::RestCancelled(_)
             | Self::RestWrittenOff(_)
             | Self::PaymentRecorded { .. }
+            | Self::Credited { .. }
             | Self::RefundRequested(_)
             | Self::CompensationStarted { .. } => self.drop_client_texts(),
             Self::PaymentDeclined { reason }
@@ -195,6 +198,7 @@ impl Fact {
             | Self::ShippingEnded
             | Self::FulfillmentUndone { .. }
             | Self::ChargedBack { .. }
+            | Self::PaymentUndone { .. }
             | Self::Redacted { .. } => {}
         }
     }

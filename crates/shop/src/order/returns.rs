@@ -41,10 +41,7 @@ impl Saga<'_> {
         self.check_count(is_all(&items, &left))?;
         terms.refund_shipping &= self.state.shipping_refund.is_none();
         let (price, value) = self.state.value_of(&items, ReturnKind::Return, terms.refund_shipping)?;
-        let value = match chosen {
-            Some(chosen) => self.choose_refund(chosen, value)?,
-            None => self.after_chargeback(value)?,
-        };
+        let value = self.refund_of_units(value, chosen)?;
         let owed = self.lower_due(value)?;
         let given = self.given_back(items, price, owed, reason)?;
         match terms {
@@ -57,8 +54,10 @@ impl Saga<'_> {
         Ok(())
     }
 
-    /// Checks and records a refund that replaces the computed one. Returns its minor units.
-    fn choose_refund(&mut self, asked: Money, computed: i64) -> Result<i64, Rejection> {
+    /// The minor units to give back for units of this value. Checks and records a refund that staff have chosen.
+    pub(super) fn refund_of_units(&mut self, value: i64, chosen: Option<Money>) -> Result<i64, Rejection> {
+        let computed = self.after_chargeback(value)?;
+        let Some(asked) = chosen else { return Ok(computed) };
         let left = self.money(self.state.due() + self.state.left_to_refund())?;
         if asked.currency() != left.currency() {
             return Err(Conflict::RefundCurrency.because(left.currency()));
@@ -66,8 +65,7 @@ impl Saga<'_> {
         if asked.amount() > left.amount() {
             return Err(Rejection::MoreThanPaid { asked, left });
         }
-        // The shop does not withhold what the bank has given back.
-        self.emit(Fact::RefundChosen { withheld: self.after_chargeback(computed)? - asked.amount() });
+        self.emit(Fact::RefundChosen { withheld: computed - asked.amount() });
         Ok(asked.amount())
     }
 

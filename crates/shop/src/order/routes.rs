@@ -5,8 +5,9 @@ use super::{
     body::OrderBody,
     conflict::Conflict,
     events::Events,
+    invoice_routes,
     resolve::Resolution,
-    staff_requests::{CancelBody, RecordPayment, ResolveOrder},
+    staff_requests::{CancelBody, ResolveOrder},
     stream,
 };
 use crate::{
@@ -40,12 +41,13 @@ use quorate_http::{
     resource::{self, Get, add_location},
     routes, sse,
 };
+use quorate_runtime::{__private::Feature, Cluster};
 use serde_json::json;
 
 const ROUTE: &str = "/v1/orders";
 
 pub fn routes() -> Routes {
-    routes![place, cancel, resolve, record_payment, refund, update, read, events]
+    routes![place, cancel, resolve, refund, update, read, events].and(invoice_routes::routes())
 }
 
 /// Place an order.
@@ -121,20 +123,6 @@ pub(crate) async fn resolve(
     order: Change<ResolveOrder>,
 ) -> Result<Response, Problem> {
     change_or_preview(id, dry_run, order, ResolveOrder::validate).await
-}
-
-/// Record money that has arrived outside the gateway, for an order with `"payment": "external"`.
-#[utoipa::path(
-    post, operation_id = "record_order_payment", path = "/v1/orders/{id}/payments", tag = "orders",
-    params(("id" = String, Path), SettleHeaders),
-    request_body = RecordPayment,
-    responses(
-        (status = 200, description = "The order, with the payment as the last of its list", body = OrderView),
-        (status = 409, response = ProblemResponse),
-    )
-)]
-pub(crate) async fn record_payment(Path(id): Path<String>, order: Change<RecordPayment>) -> Result<Response, Problem> {
-    change(id, order, RecordPayment::validate).await
 }
 
 /// Refund money without a return: a part of what was paid, or all of it.
@@ -270,11 +258,19 @@ fn write(id: &str, change: Change<Command>, status: StatusCode) -> impl Future<O
         Reply::Order(state) => Some((status, *state)),
         Reply::Ack => None,
     };
-    let written = match change.try_map(|command| batching::choose(&cluster, command)) {
+    let written = match change.try_map(|command| prepare(&cluster, command)) {
         Ok(change) => Either::Left(resource::write::<Order>(id, change, shown, rejected)),
         Err(problem) => Either::Right(ready(Err(problem))),
     };
     written.and_then(move |response| async move { Ok(erasure::redact_replay::<Order>(&cluster, id, response).await) })
+}
+
+/// Refuses a command that some member cannot read yet.
+fn prepare(cluster: &Cluster, command: Command) -> Result<Command, Problem> {
+    if matches!(command, Command::Credit { .. } | Command::UndoPayment { .. } | Command::CancelFor { .. }) {
+        cluster.require(Feature::Accounts)?;
+    }
+    batching::choose(cluster, command)
 }
 
 fn rejected(id: &str, reason: &Rejection) -> Problem {

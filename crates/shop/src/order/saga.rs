@@ -7,6 +7,7 @@
 use super::{
     Action, Command, Details, Ending, Event, Extras, Fact, ID_BYTES_MAX, NewOrder, Order, OrderState, PaymentTrack,
     Rejection, Reply, Reversal, Status, StockTrack, Update,
+    attention::{Attention, Cause},
     conflict::Conflict,
     input::{Input, Notice, Request},
     payment_id,
@@ -74,6 +75,8 @@ impl Saga<'_> {
             Request::Return { items, reason, terms, refund } => self.take_back(items, reason, terms, refund),
             Request::Refund { amount, reason } => self.refund(amount, reason),
             Request::RecordPayment { amount, reference } => self.record_payment(amount, reference),
+            Request::UndoPayment { payment_id } => self.undo_payment(payment_id),
+            Request::Credit { amount, reason } => self.credit(amount, reason),
             Request::Resolve(action) => self.resolve(action),
         }
     }
@@ -145,6 +148,7 @@ impl Saga<'_> {
         let status = match action {
             Action::Fulfill if state.dispute_attention().is_none() => state.goods_status(),
             Action::Return => state.goods_status(),
+            Action::Refund if state.is_cancelled_with_fee() && state.status == Status::Cancelled => return Ok(()),
             _ => state.status,
         };
         if action.allowed_in().contains(&status) {
@@ -271,6 +275,13 @@ impl Saga<'_> {
             }
             PaymentTrack::Reversing if self.state.is_paid_back_by_bank() => self.emit(Fact::ReversalSkipped),
             PaymentTrack::Reversing => self.emit(Fact::AttentionNeeded { reason }),
+            // The charge has succeeded after its void was declined, and its refund has not. The customer is owed money.
+            PaymentTrack::Unknown
+                if self.state.has_cause(Cause::VoidDeclined)
+                    && Attention::from(reason.as_str()).cause != Cause::VoidDeclined =>
+            {
+                self.emit(Fact::AttentionNeeded { reason });
+            }
             _ => {}
         }
     }

@@ -372,7 +372,8 @@ impl OrderState {
         let sent = self.left_to_fulfill().iter().all(|left| *left == 0);
         let kept = self.left_to_return().iter().any(|left| *left > 0);
         match (self.shipping.has_begun(), sent, self.shipping.has_returns()) {
-            (false, ..) => Status::Confirmed,
+            (false, true, _) => Status::Cancelled,
+            (false, false, _) => Status::Confirmed,
             (true, false, _) => Status::PartiallyFulfilled,
             (true, true, false) => Status::Fulfilled,
             (true, true, true) if kept => Status::PartiallyReturned,
@@ -387,8 +388,8 @@ impl OrderState {
     }
 }
 
-/// The index of a fulfillment or a return in its list.
-fn index_of(id: &str) -> Option<usize> {
+/// The index of a fulfillment, a return or a receipt in its list.
+pub(super) fn index_of(id: &str) -> Option<usize> {
     id.rsplit_once('_')?.1.parse::<usize>().ok()?.checked_sub(1)
 }
 

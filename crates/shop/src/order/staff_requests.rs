@@ -1,7 +1,7 @@
-//! The bodies of `/returns`, `/cancel`, `/resolve` and `/payments` of an order. Programs build [`ReturnForm`] and
+//! The bodies of `/returns`, `/cancel`, `/resolve`, `/payments` and `/credits` of an order. Programs build [`ReturnForm`] and
 //! [`CancelForm`], so those types cannot gain the routes' newer fields.
 
-use super::{CancelForm, Command, ParcelLine, ReturnForm, ReturnTerms, resolve::Resolution};
+use super::{CancelForm, Command, ParcelLine, ReturnForm, ReturnTerms, request::REASON_CHARS_MAX, resolve::Resolution};
 use crate::{
     Currency, Money,
     fields::{Checks, FieldError},
@@ -70,6 +70,9 @@ pub(crate) struct CancelBody {
     /// `true`: the request cancels, or gets 409. It never resolves an order that needs attention instead.
     #[serde(default)]
     strict: Option<bool>,
+    /// The whole refund, in place of the computed one. It may be 0. Such a request is always strict.
+    #[serde(default)]
+    refund: Option<ChosenRefund>,
 }
 
 /// Body of `POST /v1/orders/{id}/resolve`.
@@ -93,6 +96,19 @@ pub(crate) struct RecordPayment {
     #[serde(default)]
     #[schema(max_length = 140, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     reference: Option<String>,
+}
+
+/// Body of `POST /v1/orders/{id}/credits`.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(example = json!({"amount": {"amount": 590, "currency": "USD"}, "reason": "parcel refused"}))]
+pub(crate) struct CreditOrder {
+    /// The money that the customer no longer has to pay: at most the order's `amount_due`.
+    amount: Amount,
+    /// The reason for the credit, as free text.
+    #[serde(default)]
+    #[schema(max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
+    reason: Option<String>,
 }
 
 impl ReturnBody {
@@ -126,11 +142,14 @@ impl CancelBody {
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         let restock = self.restock != Some(false);
         let strict = self.strict == Some(true);
-        Ok(match (CancelForm { items: self.items, reason: self.reason }).validate()? {
-            Command::Cancel { reason } => Command::CancelWith { items: Vec::new(), reason, restock, strict },
-            Command::CancelItems { items, reason } => Command::CancelWith { items, reason, restock, strict: true },
-            other => other,
-        })
+        let form = CancelForm { items: self.items, reason: self.reason };
+        match (form.check(), self.refund.map(ChosenRefund::check).transpose()) {
+            (Ok((items, reason)), Ok(Some(refund))) => Ok(Command::CancelFor { items, reason, restock, refund }),
+            (Ok((items, reason)), Ok(None)) => {
+                Ok(Command::CancelWith { strict: strict || !items.is_empty(), items, reason, restock })
+            }
+            (form, refund) => Err(form.err().into_iter().chain(refund.err()).flatten().collect()),
+        }
     }
 }
 
@@ -146,5 +165,14 @@ impl RecordPayment {
         let amount = self.amount.check(&mut checks);
         let reference = checks.optional_text("reference", self.reference, REFERENCE_CHARS_MAX);
         checks.finish(amount.map(|amount| Command::RecordPayment { amount, reference }))?.ok_or_else(Vec::new)
+    }
+}
+
+impl CreditOrder {
+    pub fn validate(self) -> Result<Command, Vec<FieldError>> {
+        let mut checks = Checks::default();
+        let amount = self.amount.check(&mut checks);
+        let reason = checks.optional_text("reason", self.reason, REASON_CHARS_MAX);
+        checks.finish(amount.map(|amount| Command::Credit { amount, reason }))?.ok_or_else(Vec::new)
     }
 }

@@ -5,7 +5,7 @@ use super::{
     attention::{Attention, Hold},
     backorder::NOT_HELD,
     books::Books,
-    external::{OWED, Receipt},
+    external::{Credit, OWED, Receipt},
 };
 use crate::{
     Money,
@@ -312,6 +312,10 @@ impl OrderState {
             }
             Fact::FulfillmentUndone { fulfillment_id } => self.undo_fulfillment(fulfillment_id),
             Fact::ChargedBack { amount } => self.books_mut().charged_back = Some(amount.amount()),
+            Fact::Credited { amount, reason } => {
+                self.add_credit(Credit { amount: *amount, reason: reason.clone(), at_ms: event.at_ms });
+            }
+            Fact::PaymentUndone { payment_id, credited, .. } => self.undo_receipt(payment_id, credited.amount()),
             // Only the history and the webhooks need them.
             Fact::RefundedOutside { .. } | Fact::ShippingEnded => {}
             Fact::TrackingCorrected { fulfillment_id, tracking } => {

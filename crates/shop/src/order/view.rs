@@ -279,7 +279,7 @@ impl OrderView {
             extras: state.extras.clone(),
             gateway_customer: payer.and_then(|payer| payer.gateway_customer.clone()),
             return_url: payer.and_then(|payer| payer.return_url.clone()),
-            reason: state.ending.as_ref().map(|ending| ending.reason.clone()),
+            reason: state.reason(),
             attention: state.attention.as_ref().map(|attention| attention.text.clone()),
             redacted_at: state.redacted_at_ms.map(rfc3339),
             version,

@@ -146,6 +146,8 @@ fn order_events() -> Vec<crate::order::Event> {
         Fact::ShippingEnded,
         Fact::FulfillmentUndone { fulfillment_id: "ful_1_1".into() },
         Fact::ChargedBack { amount: money(500) },
+        Fact::Credited { amount: money(500), reason: Some("late".into()) },
+        Fact::PaymentUndone { payment_id: "rcp_1_1".into(), amount: money(500), credited: money(250) },
     ];
     facts.into_iter().map(|fact| crate::order::Event { at_ms: AT_MS, fact }).collect()
 }

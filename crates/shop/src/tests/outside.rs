@@ -1,7 +1,7 @@
 //! Refunds in the Dashboard, lost disputes, and goods that do not wait for money.
 
 use super::{
-    refunds::form,
+    refunds::{account, euros, form},
     stripe::{Luck, Method, ORDER, PAYMENT, Shop},
 };
 use crate::{
@@ -225,4 +225,34 @@ fn order_that_is_placed_again_after_a_restore_takes_its_recorded_charge() {
             );
         }
     }
+}
+
+#[test]
+fn chosen_refund_of_a_whole_cancellation_keeps_a_fee() {
+    let mut shop = paid();
+    act(&mut shop, "cancel", json!({"refund": euros(12_000), "reason": "too late"}));
+    assert_eq!((shown(&shop), shop.refunded()), ((Status::Cancelled, 12_000, 1_000), 12_000));
+    assert_eq!(shop.order().reason.expect("a reason").detail, "too late");
+    assert_eq!((shop.world.levels("mug").on_hand, &shop.announced()[4..]), (100, &["cancelled", "updated"][..]));
+    assert!(shop.request("ship", json!({})).is_err() && shop.request("cancel", json!({})).is_err());
+
+    // The retry of a refund that has failed keeps the fee, too.
+    shop.refund_becomes(0, "failed");
+    shop.receive_all();
+    assert_eq!(account(&shop.world), [13_000, 0, 0, 0, 0, 12_000]);
+    act(&mut shop, "resolve", json!({"action": "retry"}));
+    assert_eq!(shown(&shop), (Status::Cancelled, 12_000, 1_000));
+    act(&mut shop, "refund", json!({}));
+    assert_eq!(shown(&shop), (Status::Cancelled, 13_000, 0));
+}
+
+#[test]
+fn chosen_refund_needs_a_confirmed_order_and_its_money() {
+    assert!(unpaid().request("cancel", json!({"refund": euros(0)})).is_err());
+    let mut shop = paid();
+    assert!(shop.request("cancel", json!({"refund": euros(13_001)})).is_err());
+    act(&mut shop, "cancel", json!({"items": mugs(1)["items"], "refund": euros(2_000)}));
+    assert_eq!(shown(&shop), (Status::Confirmed, 2_000, 11_000));
+    shop.request("cancel", json!({"refund": euros(11_000)})).expect("confirmed");
+    assert_eq!((shown(&shop).0, account(&shop.world)), (Status::Compensating, [13_000, 0, 2_000, 0, 0, 11_000]));
 }

@@ -4,6 +4,7 @@
 
 use super::{
     random_refunds::{orders, staff_requests},
+    refunds::account,
     stripe::{Luck, Method, ORDER, PAYMENT, Shop},
 };
 use crate::{
@@ -112,7 +113,10 @@ fn check_agreement(shop: &mut Shop, repaid: i64) -> Result<(), TestCaseError> {
     prop_assert_eq!(order.refunded.amount(), refunded);
     let left = (shop.paid() - refunded - shop.charged_back()).max(0);
     prop_assert_eq!(payment.refundable(), left);
-    prop_assert!(order.refundable.is_some_and(|refundable| refundable.amount() <= left));
+    let [paid, credited, shown_as_refunded, lost, due, owed] = account(&shop.world);
+    prop_assert_eq!([paid, credited, shown_as_refunded, due], [shop.paid(), 0, refunded, 0]);
+    prop_assert_eq!(lost, shop.charged_back().min(paid));
+    prop_assert_eq!(order.refundable.map(|refundable| refundable.amount() + owed), Some(left));
     Ok(())
 }
 

@@ -52,6 +52,7 @@ pub fn staff_requests() -> impl Strategy<Value = (&'static str, Value)> {
         9 => requests(),
         1 => (items.clone(), any::<bool>())
             .prop_map(|(items, restock)| ("cancel", json!({"items": items, "restock": restock, "strict": true}))),
+        1 => (items.clone(), 0..4_i64).prop_map(|(items, n)| ("cancel", json!({"items": items, "refund": euros(n * 300)}))),
         2 => (items, 0..4_i64).prop_map(|(items, n)| ("return", json!({"items": items, "refund": euros(n * 300)}))),
         2 => (1..3_u32).prop_map(|number| ("undo", json!(number))),
         4 => actions.prop_map(|action| ("resolve", json!({"action": action}))),

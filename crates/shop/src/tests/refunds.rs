@@ -5,7 +5,7 @@ use crate::{
     Order, OrderView, RefundOrder, Stock,
     order::{
         Command, FulfillOrder, OrderForm, RETURNS_MAX, Rejection, Status,
-        staff_requests::{CancelBody, RecordPayment, ResolveOrder, ReturnBody},
+        staff_requests::{CancelBody, CreditOrder, RecordPayment, ResolveOrder, ReturnBody},
     },
     stock::{self, Setting, Supply, Units, sku},
 };
@@ -78,6 +78,8 @@ pub fn command(route: &str, body: Value) -> Command {
         "cancel" => read::<CancelBody>(body).validate(),
         "resolve" => read::<ResolveOrder>(body).validate(),
         "pay" => read::<RecordPayment>(body).validate(),
+        "credit" => read::<CreditOrder>(body).validate(),
+        "unpay" => Ok(Command::UndoPayment { payment_id: format!("rcp_1_{body}") }),
         "undo" => Ok(Command::UndoFulfillment { fulfillment_id: format!("ful_1_{body}") }),
         _ => read::<RefundOrder>(body).validate(),
     }
@@ -96,6 +98,15 @@ fn act(world: &mut World, route: &str, body: Value) -> Result<i64, Rejection> {
 
 pub fn view(world: &World) -> OrderView {
     OrderView::of(ID, world.order(ID), 1).expect("placed")
+}
+
+/// The amounts in the order's JSON: paid, credited, refunded, lost, due and owed.
+pub fn account(world: &World) -> [i64; 6] {
+    let order = json!(view(world));
+    ["amount_paid", "amount_credited", "refunded", "amount_lost", "amount_due", "amount_owed"].map(|member| {
+        let is_absent = member == "amount_due" && order["payment"] != "external";
+        if is_absent { 0 } else { order[member]["amount"].as_i64().expect("an amount") }
+    })
 }
 
 fn units(sku: &str, quantity: u32) -> Value {

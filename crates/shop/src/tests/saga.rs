@@ -402,6 +402,8 @@ fn views_have_the_fields_of_the_contract() {
         "items": [{"sku": "apple", "quantity": 2, "unit_price": 100}],
         "currency": "USD", "subtotal": {"amount": 200, "currency": "USD"}, "adjustments": [],
         "total": {"amount": 200, "currency": "USD"}, "refunded": {"amount": 0, "currency": "USD"},
+        "amount_paid": {"amount": 200, "currency": "USD"}, "amount_credited": {"amount": 0, "currency": "USD"},
+        "amount_lost": {"amount": 0, "currency": "USD"}, "amount_owed": {"amount": 0, "currency": "USD"},
         "refundable": {"amount": 200, "currency": "USD"},
         "reservations": [{"id": "res_1_1", "sku": "apple", "quantity": 2, "status": "committed",
             "expires_at": json["reservations"][0]["expires_at"]}],

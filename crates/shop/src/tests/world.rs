@@ -220,6 +220,10 @@ fn check_order(before: &order::State, event: &order::Event, after: &order::State
         FulfillmentUndone { .. } => matches!(to, order::Status::Confirmed | order::Status::PartiallyFulfilled),
         _ => before.next().contains(&to),
     };
+    // A cancellation with a fee does not unwind the order, and a refund can interrupt it like any paid order.
+    let has_fee = after.ending.is_none()
+        && (0..after.reservations.len()).all(|at| after.shipping.cancelled(at) == after.reservations[at].quantity);
+    let is_allowed = is_allowed || has_fee && matches!(to, order::Status::Cancelled | order::Status::NeedsAttention);
     assert!(from == to || is_allowed, "no transition from {from} to {to}");
     super::parcels::check(after);
     check_laws::<Order>(after);

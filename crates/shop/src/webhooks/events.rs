@@ -67,6 +67,7 @@ pub const TEST_TYPE: &str = "webhook.test";
 
 const CREATED: &str = "created";
 pub(crate) const UPDATED: &str = "updated";
+pub(crate) const PAID: &str = "paid";
 const RESUMED: &str = "resumed";
 const TRACKING_CORRECTED: &str = "tracking_corrected";
 const EXTENDED: &str = "extended";
@@ -83,7 +84,7 @@ impl Announced for Order {
         [CREATED]
             .into_iter()
             .chain(statuses.map(order::Status::name))
-            .chain([RESUMED, TRACKING_CORRECTED, UPDATED])
+            .chain([PAID, RESUMED, TRACKING_CORRECTED, UPDATED])
             .collect()
     }
 
@@ -104,10 +105,12 @@ impl Announced for Order {
             (Fact::Returned(_) | Fact::ReturnedWith(..), Some(Status::Returned)) => Status::Returned,
             (Fact::Returned(_) | Fact::ReturnedWith(..), _) => Status::PartiallyReturned,
             (Fact::RestCancelled(_) | Fact::RestWrittenOff(_), Some(Status::Returned)) => Status::Returned,
+            (Fact::RestCancelled(_) | Fact::RestWrittenOff(_), Some(Status::Cancelled)) => Status::Cancelled,
             (Fact::RestCancelled(_) | Fact::RestWrittenOff(_), _) if before.goods != after.goods => Status::Fulfilled,
             (Fact::RestCancelled(_) | Fact::RestWrittenOff(_) | Fact::ShippingEnded, _)
             | (Fact::FulfillmentUndone { .. } | Fact::Updated { .. }, _) => return Some(UPDATED),
             (Fact::TrackingCorrected { .. }, _) => return Some(TRACKING_CORRECTED),
+            (Fact::PaymentRecorded { .. } | Fact::Credited { .. } | Fact::DueLowered { .. }, _) => return Some(PAID),
             // The status that comes back was announced before. Warehouses would ship again on a second `order.confirmed`.
             (_, goods) if before.status == Status::NeedsAttention.name() && goods == before.goods => {
                 return before.change(after).map(|_| RESUMED);
@@ -118,10 +121,16 @@ impl Announced for Order {
     }
 
     fn is_silent(before: &order::State, event: &order::Event) -> bool {
-        let (order::Fact::Updated { contact, .. }, Some(details)) = (&event.fact, &before.details) else {
-            return false;
-        };
-        contact.shipping_address == details.contact.shipping_address
+        use order::Fact;
+        match (&event.fact, &before.details) {
+            (Fact::Updated { contact, .. }, Some(details)) => {
+                contact.shipping_address == details.contact.shipping_address
+            }
+            (Fact::PaymentRecorded { .. } | Fact::Credited { .. } | Fact::DueLowered { .. }, _) => {
+                !order::OrderState::of(before).becomes_paid_by(&event.fact)
+            }
+            _ => false,
+        }
     }
 
     fn view(id: &str, state: &order::State, version: u64) -> Option<Value> {

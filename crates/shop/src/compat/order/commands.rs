@@ -23,8 +23,15 @@ impl From<Command> for Input {
             }
             Command::CancelWith { items, reason, restock, strict } => {
                 let is_strict = strict || !restock || !items.is_empty();
-                Self::Request(Request::Cancel(Cancellation { items, reason, restock, is_strict }))
+                Self::Request(Request::Cancel(Cancellation { items, reason, restock, is_strict, refund: None }))
             }
+            Command::CancelFor { items, reason, restock, refund } => Self::Request(Request::Cancel(Cancellation {
+                items,
+                reason,
+                restock,
+                is_strict: true,
+                refund: Some(refund),
+            })),
             Command::Return { items, reason } => {
                 Command::ReturnWith { items, reason, terms: ReturnTerms::USUAL }.into()
             }
@@ -42,6 +49,8 @@ impl From<Command> for Input {
             Command::UndoFulfillment { fulfillment_id } => Self::Request(Request::UndoFulfillment { fulfillment_id }),
             Command::Refund { amount, reason } => Self::Request(Request::Refund { amount, reason }),
             Command::RecordPayment { amount, reference } => Self::Request(Request::RecordPayment { amount, reference }),
+            Command::UndoPayment { payment_id } => Self::Request(Request::UndoPayment { payment_id }),
+            Command::Credit { amount, reason } => Self::Request(Request::Credit { amount, reason }),
             Command::Resolve(action) => Self::Request(Request::Resolve(action)),
             Command::Redact(timeline) => Self::Redact(timeline),
             Command::Delete => Self::Delete,

@@ -29,6 +29,12 @@ pub(super) const CONFLICTS: &[(Conflict, &str)] = &[
     (Conflict::NoFulfillment, "the order has no fulfillment with this id"),
     (Conflict::AmountCurrency, "the order is in "),
     (Conflict::RefundCurrency, "the refund must be in "),
+    (Conflict::NothingToCredit, "the order takes no credit: "),
+    (Conflict::CreditMoreThanDue, "the credit is more than is due: "),
+    (Conflict::TooManyCredits, "the order has too many credits: "),
+    (Conflict::NoPayment, "the order has no recorded payment with this id"),
+    (Conflict::PaymentNotUndoable, "the payment cannot be undone: "),
+    (Conflict::NotConfirmed, "the order is not confirmed, so cancel it without `refund`"),
 ];
 
 impl Conflict {
