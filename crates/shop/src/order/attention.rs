@@ -21,6 +21,8 @@ pub(crate) enum Cause {
     VoidDeclined,
     /// A refund has failed because the charge is disputed.
     Disputed,
+    /// A refund has failed because the gateway has made refunds that the shop has not heard of.
+    RefundedAlready,
     Other,
 }
 

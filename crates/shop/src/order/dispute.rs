@@ -5,9 +5,12 @@
 //! cancelled. The shop refunds only what it has beyond the value of all that the customer keeps.
 
 use super::{
-    Command, Fact, OrderState, PaymentTrack, Refund, Rejection, ReturnKind, Status, StockTrack, attention::Hold,
-    saga::Saga, shipping::return_id,
+    Command, Fact, OrderState, PaymentTrack, Refund, Rejection, ReturnKind, Status, StockTrack,
+    attention::{Cause, Hold},
+    saga::Saga,
+    shipping::return_id,
 };
+use crate::payment::DISPUTED;
 
 const STILL_OWED: &str = "the dispute has left the shop with money for goods that the customer does not have";
 
@@ -59,13 +62,21 @@ impl OrderState {
 }
 
 impl Saga<'_> {
-    /// An order that has ended ships nothing and keeps no money, so only its payment shows an open dispute.
+    /// An order that has ended ships nothing and keeps no money, so only its payment shows an open dispute. If it still
+    /// owes a refund, it notes the dispute, so that staff do not pay the customer beside the bank.
     pub(super) fn dispute_changed(&mut self, attention: Option<String>) {
         let state = &self.state;
         match (&state.ending, state.stock) {
             _ if state.has_lost_dispute() && attention.is_none() => self.dispute_won_late(),
             _ if state.has_lost_dispute() => {}
-            (Some(_), _) => {}
+            (Some(_), _) => {
+                if let Some(text) = attention
+                    && state.status == Status::NeedsAttention
+                    && state.has_cause(Cause::Other)
+                {
+                    self.emit(Fact::AttentionNeeded { reason: format!("{DISPUTED}: {text}") });
+                }
+            }
             (None, StockTrack::Committed) if state.hold.is_none() && attention.is_none() => {}
             (None, StockTrack::Committed) => self.change_hold(attention.map(Hold::Dispute)),
             // The dispute has overtaken the report of the capture.

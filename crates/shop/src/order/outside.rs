@@ -6,11 +6,13 @@
 //! It first replaces refunds of the order that were declined. Staff often make up for those at the gateway, and a retry
 //! would then pay the customer twice. The order never requests a refund because of a report.
 //!
+//! The gateway does not say which units it was for. Units of exactly its value count as refunded by it, once.
+//!
 //! The payment's reports arrive in the order of sending (TELLS-IN-ORDER), so the sum in the latest one is the right one.
 
 use super::{
-    Fact, OrderState, PaymentTrack, Refund, Return, ReturnKind, Reversal, Status, StockTrack, attention::Hold,
-    saga::Saga, setbacks::failed_late, shipping::return_id,
+    Fact, OrderState, PaymentTrack, Refund, Rejection, Return, ReturnKind, Reversal, Status, StockTrack,
+    attention::Hold, saga::Saga, setbacks::failed_late, shipping::return_id,
 };
 use serde::{Deserialize, Serialize};
 
@@ -66,6 +68,19 @@ impl OrderState {
         self.shipping.returns.iter().any(|back| back.is_outside() && back.amount > 0)
             && self.shipping.refunds() >= self.total()
             && matches!(self.goods_status(), Status::Confirmed | Status::PartiallyFulfilled)
+    }
+
+    /// True if staff have refunded exactly this value at the gateway, and no earlier return or cancellation explains that.
+    pub(super) fn has_outside_refund_of(&self, value: i64) -> Result<bool, Rejection> {
+        let returns = &self.shipping.returns;
+        let outside: Vec<_> = returns.iter().filter(|back| back.is_outside()).map(|back| back.amount).collect();
+        if outside.is_empty() {
+            return Ok(false);
+        }
+        let (_, given_back) = self.value_given_back(&[], ReturnKind::Return, self.shipping_refund.is_some())?;
+        let own: i64 = returns.iter().filter(|back| back.kind != ReturnKind::Refund).map(|back| back.amount).sum();
+        let unexplained = outside.iter().sum::<i64>() - (given_back - own).max(0);
+        Ok(unexplained == value || unexplained > value && outside.contains(&value))
     }
 
     pub(super) fn is_held_as_refunded(&self) -> bool {
@@ -134,6 +149,19 @@ impl Saga<'_> {
         if self.state.hold.is_none() && self.state.is_refunded_before_shipping() {
             self.set_hold(Some(Hold::Refunded));
         }
+    }
+
+    /// Holds the order if `action` refunds the last money that a refund at the gateway has left for its unshipped units.
+    pub(super) fn guard_last_money(
+        &mut self,
+        action: impl FnOnce(&mut Self) -> Result<(), Rejection>,
+    ) -> Result<(), Rejection> {
+        let had_money = !self.state.is_refunded_before_shipping();
+        action(self)?;
+        if had_money {
+            self.hold_if_refunded();
+        }
+        Ok(())
     }
 
     /// Ends that hold if the refund has failed, or if nothing is left to ship.

@@ -1,7 +1,10 @@
 //! The ways out of `needs_attention`. Each action has one meaning, and an order that needs attention has at least one.
 
 use super::{
-    Fact, OrderState, Refund, Rejection, Reversal, Status, attention::Cause, conflict::Conflict, saga::Saga,
+    Fact, OrderState, Refund, Rejection, Reversal, Status,
+    attention::{Cause, Hold},
+    conflict::Conflict,
+    saga::Saga,
     shipping::return_id,
 };
 use crate::{Money, payment};
@@ -37,15 +40,14 @@ impl OrderState {
         let is_unknown = has_refund(Refund::Unresolved) || is_unwound && self.has_cause(Cause::UnknownOutcome);
         let is_owed = is_unwound || has_refund(Refund::Declined);
         // The bank may still pay the customer, too.
-        let is_disputed = !self.has_lost_dispute() && self.has_cause(Cause::Disputed);
+        let has_open_dispute = !is_unwound && matches!(self.hold, Some(Hold::Dispute(_)));
+        let is_disputed = has_open_dispute || !self.has_lost_dispute() && self.has_cause(Cause::Disputed);
+        let needs_no_money = self.has_cause(Cause::VoidDeclined) || self.has_cause(Cause::RefundedAlready);
         let all = [
             (Resolution::Retry, (is_owed || is_unknown) && !self.is_external()),
             (Resolution::Acknowledge, is_held && !self.has_lost_dispute()),
             (Resolution::Close, is_held && (self.has_lost_dispute() || self.is_held_as_refunded())),
-            (
-                Resolution::RefundedOutside,
-                is_owed && !is_unknown && !is_disputed && !self.has_cause(Cause::VoidDeclined),
-            ),
+            (Resolution::RefundedOutside, is_owed && !is_unknown && !is_disputed && !needs_no_money),
         ];
         all.into_iter().filter(|(_, is_possible)| *is_possible).map(|(action, _)| action).collect()
     }

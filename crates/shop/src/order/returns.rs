@@ -56,7 +56,9 @@ impl Saga<'_> {
 
     /// The minor units to give back for units of this value. Checks and records a refund that staff have chosen.
     pub(super) fn refund_of_units(&mut self, value: i64, chosen: Option<Money>) -> Result<i64, Rejection> {
-        let computed = self.after_chargeback(value)?;
+        // The part that a chargeback leaves counts all refunds already.
+        let is_refunded = !self.state.has_lost_dispute() && self.state.has_outside_refund_of(value)?;
+        let computed = if is_refunded { 0 } else { self.after_chargeback(value)? };
         let Some(asked) = chosen else { return Ok(computed) };
         let left = self.money(self.state.due() + self.state.left_to_refund())?;
         if asked.currency() != left.currency() {

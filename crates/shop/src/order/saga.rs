@@ -68,11 +68,13 @@ impl Saga<'_> {
         match request {
             Request::Place { order, extras, terms } => self.place(*order, extras.map(|extras| *extras), terms),
             Request::Update(update) => self.update(*update),
-            Request::Cancel(cancellation) => self.cancel(cancellation),
+            Request::Cancel(cancellation) => self.guard_last_money(|saga| saga.cancel(cancellation)),
             Request::Fulfill { items, tracking } => self.fulfill(items, tracking),
             Request::CorrectTracking { fulfillment_id, tracking } => self.correct_tracking(fulfillment_id, tracking),
             Request::UndoFulfillment { fulfillment_id } => self.undo_fulfillment(fulfillment_id),
-            Request::Return { items, reason, terms, refund } => self.take_back(items, reason, terms, refund),
+            Request::Return { items, reason, terms, refund } => {
+                self.guard_last_money(|saga| saga.take_back(items, reason, terms, refund))
+            }
             Request::Refund { amount, reason } => self.refund(amount, reason),
             Request::RecordPayment { amount, reference } => self.record_payment(amount, reference),
             Request::UndoPayment { payment_id } => self.undo_payment(payment_id),

@@ -1,5 +1,7 @@
 //! Disputes: the customer asks their bank for the money back. A dispute changes neither `captured` nor `refunded`.
 //! The amount of a lost one cannot be refunded.
+//!
+//! A dispute can begin as an *inquiry*, which takes no money. Only the payment's history shows that stage.
 
 use super::{Fact, State, Status, Step, refund::refund_id};
 use crate::{Money, order};
@@ -61,6 +63,11 @@ impl State {
         }
     }
 
+    /// `None` if the payment does not know the dispute.
+    pub(crate) fn dispute_status(&self, id: &str) -> Option<DisputeStatus> {
+        self.tail.disputes.iter().find(|known| known.id == id).map(|known| known.status)
+    }
+
     /// True if the payment has nothing to record. `is_current` says that the dispute was read from the gateway just now.
     /// Only then can it correct an amount, or open a dispute again. A lost one stays so during its appeal.
     pub(crate) fn knows_dispute(&self, dispute: &Dispute, is_current: bool) -> bool {
@@ -114,6 +121,27 @@ impl Step<'_> {
             }
             self.tell_dispute();
         }
+    }
+
+    pub(super) fn inquiry_opened(&mut self, dispute: Dispute) {
+        if self.draft.state.dispute_status(&dispute.id).is_none() {
+            let dispute_id = dispute.id.clone();
+            self.dispute_reported(dispute, false);
+            self.emit(Fact::InquiryOpened { dispute_id });
+        }
+    }
+
+    /// Announces the dispute again, and holds an order whose inquiry staff have acknowledged.
+    pub(super) fn inquiry_escalated(&mut self, dispute: Dispute) {
+        if self.draft.state.dispute_status(&dispute.id) != Some(DisputeStatus::Open) {
+            return;
+        }
+        let Dispute { id, reason, .. } = &dispute;
+        let reason =
+            format!("dispute {id} of the payment has become a chargeback, and its money is withdrawn: {reason}");
+        self.emit(Fact::InquiryEscalated { dispute_id: id.clone() });
+        self.emit(Fact::DisputeChanged(dispute));
+        self.tell_order(order::Command::DisputeChanged { needs_attention: true, reason });
     }
 
     /// A reversal refunds all that was captured. After a lost dispute, a partial refund takes its place.

@@ -1,7 +1,7 @@
-//! Reads from a payment's events what its state does not hold: when each gateway operation began, and the gateway's id
-//! of it.
+//! Reads from a payment's events what its state does not hold: when each gateway operation began, the gateway's id
+//! of it, and which disputes are inquiries.
 
-use super::{Event, Fact, InFlight, Payment, Refund, State, Status};
+use super::{DisputeStatus, Event, Fact, InFlight, Payment, Refund, State, Status};
 use crate::{
     Money,
     gateway::{
@@ -11,7 +11,10 @@ use crate::{
     timeline::unfold,
 };
 use quorate_runtime::cluster::{Cluster, Consistency, Unavailable};
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 /// Events read at a time.
 const PAGE_SIZE: usize = 1000;
@@ -26,6 +29,8 @@ pub(crate) struct History {
     shop: Option<String>,
     /// The customer was given the data to confirm the payment.
     has_asked_customer: bool,
+    /// The ids of the open disputes that are still inquiries.
+    inquiries: BTreeSet<String>,
 }
 
 struct Begun {
@@ -43,6 +48,7 @@ impl History {
             operations: BTreeMap::new(),
             shop: None,
             has_asked_customer: false,
+            inquiries: BTreeSet::new(),
         }
     }
 
@@ -75,6 +81,11 @@ impl History {
         match &event.fact {
             Fact::KeysScoped { shop } => self.shop = Some(shop.clone()),
             Fact::ActionRequired { .. } => self.has_asked_customer = true,
+            Fact::InquiryOpened { dispute_id } => _ = self.inquiries.insert(dispute_id.clone()),
+            Fact::InquiryEscalated { dispute_id } => _ = self.inquiries.remove(dispute_id),
+            Fact::DisputeChanged(dispute) if dispute.status != DisputeStatus::Open => {
+                _ = self.inquiries.remove(&dispute.id)
+            }
             _ => {}
         }
         self.state.apply(event.clone());
@@ -104,6 +115,10 @@ impl History {
             shop: self.shop.clone(),
             is_off_session: false,
         })
+    }
+
+    pub fn is_inquiry(&self, dispute_id: &str) -> bool {
+        self.inquiries.contains(dispute_id)
     }
 
     /// True if one of the payment's operations has this id at the gateway.

@@ -320,6 +320,16 @@ pub enum Fact {
     CustomerConfirmed,
     /// The gateway has a refund that this payment did not request, or such a refund has failed.
     RefundRecorded(OutsideRefund),
+    /// The dispute of the event before is an inquiry, which takes no money. This fact and all later ones need format 6.
+    InquiryOpened {
+        /// The gateway's id of the dispute.
+        dispute_id: String,
+    },
+    /// An inquiry has become a chargeback: the bank has withdrawn the money until it decides.
+    InquiryEscalated {
+        /// The gateway's id of the dispute.
+        dispute_id: String,
+    },
 }
 
 /// Other entities get their answer from a payment as a separate command.

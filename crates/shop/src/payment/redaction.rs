@@ -122,6 +122,8 @@ impl Fact {
             | Self::CaptureDeferred
             | Self::KeysScoped { .. }
             | Self::CustomerConfirmed
+            | Self::InquiryOpened { .. }
+            | Self::InquiryEscalated { .. }
             | Self::Redacted { .. } => {}
         }
     }

@@ -28,6 +28,10 @@ pub enum Report {
         /// True if it was read from the gateway just now. A webhook can be days old.
         is_current: bool,
     },
+    /// A new dispute is an inquiry. This report and the next one need format 6.
+    Inquiry(Dispute),
+    /// An inquiry has become a chargeback.
+    Escalation(Dispute),
 }
 
 impl Step<'_> {
@@ -42,6 +46,8 @@ impl Step<'_> {
             (None, Report::Dispute { dispute, is_current }) => {
                 self.dispute_reported(dispute, is_current && deferrals == 0);
             }
+            (None, Report::Inquiry(dispute)) => self.inquiry_opened(dispute),
+            (None, Report::Escalation(dispute)) => self.inquiry_escalated(dispute),
             (Some(timer), report) if deferrals < DEFERRALS_MAX || state.all_awaited().next().is_some() => {
                 let deferrals = deferrals.saturating_add(1);
                 let at_ms = self.context.now_ms + super::query_wait_ms(deferrals.into());
@@ -62,7 +68,10 @@ impl State {
         // The amount of a reversal in progress follows from `refunded`, and must not change under its key.
         let is_busy = self.in_flight.is_some();
         match report {
-            Report::Notice(Notice::Disputed(dispute)) | Report::Dispute { dispute, .. } => {
+            Report::Notice(Notice::Disputed(dispute))
+            | Report::Dispute { dispute, .. }
+            | Report::Inquiry(dispute)
+            | Report::Escalation(dispute) => {
                 awaits_capture.then(|| format!("dispute-{}-{:?}", dispute.id, dispute.status))
             }
             Report::Notice(Notice::RefundEnded { number, outcome: Err(_) }) => {

@@ -192,7 +192,7 @@ impl State {
             Fact::CaptureDeferred => (self.capture_at_once, self.tail.is_capture_deferred) = (false, true),
             Fact::Redacted { state, .. } => *self = State::clone(state),
             // Only the history needs it.
-            Fact::KeysScoped { .. } => {}
+            Fact::KeysScoped { .. } | Fact::InquiryOpened { .. } | Fact::InquiryEscalated { .. } => {}
             Fact::CustomerConfirmed => {
                 self.settle(Status::Authorizing);
                 self.start(Operation::Authorize, 1);

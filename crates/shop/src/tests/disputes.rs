@@ -3,6 +3,7 @@
 
 use super::{
     outside::{act, mugs, paid, shown, unpaid, with_failed_refund},
+    refunds::account,
     stripe::{Luck, Method, Shop},
 };
 use crate::{
@@ -149,4 +150,73 @@ fn chargeback_replaces_a_refund_that_is_declined_after_it() {
     shop.wait(60_000);
     shop.settle();
     assert_eq!(json!(shop.order())["amount_owed"]["amount"], 2_500 - 1_300);
+}
+
+#[test]
+fn inquiry_that_becomes_a_chargeback_holds_the_order_again_and_only_once() {
+    for has_webhook in [true, false] {
+        let mut shop = paid();
+        shop.dispute_becomes("warning_needs_response");
+        let inquiry = shop.events.clone();
+        shop.receive_all();
+        resolve(&mut shop, "acknowledge");
+        shop.dispute_becomes("needs_response");
+        let chargeback = shop.events.clone();
+        if has_webhook {
+            shop.receive_all();
+        }
+        assert_eq!(shop.reconcile().len(), usize::from(!has_webhook));
+        shop.settle();
+        assert!(shop.order().attention.is_some_and(|text| text.contains("chargeback")));
+        assert!(shop.request("ship", json!({})).is_err());
+
+        resolve(&mut shop, "acknowledge");
+        shop.events = [inquiry, chargeback.clone(), chargeback].concat();
+        shop.receive_all();
+        assert_eq!((shown(&shop).0, shop.reconcile().len()), (Status::Confirmed, 0));
+    }
+}
+
+/// A paid order whose cancellation was refunded. The refund has then failed for this reason.
+fn failed_for(reason: &str, cancellation: Value) -> Shop {
+    let mut shop = paid();
+    act(&mut shop, "cancel", cancellation);
+    shop.refunds[0]["failure_reason"] = reason.into();
+    shop.refund_becomes(0, "failed");
+    shop.receive_all();
+    shop
+}
+
+/// The first seven are the values of `failure_reason` in Stripe's guide to refunds. The others are its error codes.
+#[test]
+fn staff_may_pay_a_failed_refund_only_if_nobody_else_does() {
+    for (reason, may_pay) in [
+        ("charge_for_pending_refund_disputed", false),
+        ("declined", true),
+        ("expired_or_canceled_card", true),
+        ("insufficient_funds", true),
+        ("lost_or_stolen_card", true),
+        ("merchant_request", true),
+        ("unknown", true),
+        ("charge_already_refunded", false),
+        ("charge_disputed", false),
+        ("charge_not_refundable", true),
+        ("refund_disputed_payment", false),
+    ] {
+        for cancellation in [mugs(1), json!({})] {
+            let expected = if may_pay { json!(["retry", "refunded_outside"]) } else { json!(["retry"]) };
+            assert_eq!(actions(&failed_for(reason, cancellation)), expected, "{reason}");
+        }
+    }
+}
+
+#[test]
+fn staff_may_not_pay_a_failed_refund_while_a_dispute_is_open() {
+    for cancellation in [mugs(1), json!({})] {
+        let mut shop = failed_for("expired_or_canceled_card", cancellation);
+        dispute(&mut shop, 100, "needs_response");
+        assert!(shop.request("resolve", json!({"action": "refunded_outside"})).is_err());
+        dispute(&mut shop, 100, "lost");
+        assert_eq!(account(&shop.world), [13_000, 0, 0, 13_000, 0, 0]);
+    }
 }

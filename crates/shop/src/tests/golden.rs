@@ -222,6 +222,8 @@ fn payment_events() -> Vec<payment::Event> {
             failure: Some(reason()),
             key_number: Some(2),
         }),
+        InquiryOpened { dispute_id: "dp_1".into() },
+        InquiryEscalated { dispute_id: "dp_1".into() },
     ];
     facts.into_iter().map(|fact| payment::Event { at_ms: AT_MS, fact }).collect()
 }

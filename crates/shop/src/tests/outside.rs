@@ -256,3 +256,40 @@ fn chosen_refund_needs_a_confirmed_order_and_its_money() {
     shop.request("cancel", json!({"refund": euros(11_000)})).expect("confirmed");
     assert_eq!((shown(&shop).0, account(&shop.world)), (Status::Compensating, [13_000, 0, 2_000, 0, 0, 11_000]));
 }
+
+#[test]
+fn units_that_were_refunded_in_the_dashboard_are_not_refunded_again() {
+    for route in ["cancel", "return"] {
+        // The refunds in the Dashboard, the first request's `refund`, and Stripe's refunds after each mug.
+        for (in_dashboard, chosen, expected) in [
+            (&[2_500][..], Value::Null, [2_500, 5_000]),
+            (&[2_500], euros(0), [2_500, 5_000]),
+            (&[2_500, 2_500], Value::Null, [5_000, 5_000]),
+            (&[1_000, 1_500], Value::Null, [2_500, 5_000]),
+            (&[300, 2_500], Value::Null, [2_800, 5_300]),
+            (&[300], Value::Null, [2_800, 5_300]),
+        ] {
+            let mut shop = paid();
+            if route == "return" {
+                act(&mut shop, "ship", json!({}));
+            }
+            in_dashboard.iter().for_each(|amount| _ = shop.refund(*amount, None, "succeeded"));
+            shop.receive_all();
+            let refunded = [chosen, Value::Null].map(|refund| {
+                act(&mut shop, route, json!({"items": mugs(1)["items"], "refund": refund}));
+                shop.refunded()
+            });
+            assert_eq!(refunded, expected, "{route} after {in_dashboard:?}");
+        }
+    }
+}
+
+#[test]
+fn cancellation_that_refunds_the_last_money_holds_the_other_units() {
+    let mut shop = paid();
+    shop.refund(11_000, None, "succeeded");
+    shop.receive_all();
+    act(&mut shop, "cancel", mugs(1));
+    assert_eq!(shown(&shop), (Status::NeedsAttention, 13_000, 0));
+    assert!(shop.request("ship", json!({})).is_err());
+}

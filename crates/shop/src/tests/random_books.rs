@@ -47,7 +47,7 @@ fn step() -> impl Strategy<Value = Step> {
         4 => select(vec!["succeeded", "succeeded", "succeeded", "processing", "canceled"]).prop_map(Step::Intent),
         4 => (select(vec![10, 50, 100]), select(vec!["succeeded", "pending"])).prop_map(|(part, status)| Step::Dashboard(part, status)),
         4 => (any::<Index>(), select(vec!["succeeded", "failed", "failed"])).prop_map(|(at, status)| Step::Refund(at, status)),
-        1 => select(vec!["needs_response", "lost", "lost", "won"]).prop_map(Step::Dispute),
+        1 => select(vec!["warning_needs_response", "needs_response", "lost", "lost", "won"]).prop_map(Step::Dispute),
     ];
     prop_oneof![
         8 => staff_requests().prop_map(|(route, body)| Step::Request(route, body)),
@@ -141,7 +141,7 @@ fn check_books(mut shop: Shop, steps: Vec<Step>, has_begun: bool, pays_outside: 
         shop.settle();
     }
     steps.into_iter().for_each(|step| take(&mut shop, step));
-    if shop.dispute.as_ref().is_some_and(|dispute| dispute["status"] == "needs_response") {
+    if shop.dispute.as_ref().is_some_and(|dispute| dispute["status"] != "lost") {
         shop.dispute_becomes("won");
     }
     calm_down(&mut shop);
@@ -218,6 +218,7 @@ fn books_agree_with_stripes_after_a_reconciliation() {
         "rest_written_off",
         "stock_written_off",
         "fulfillment_undone",
+        "inquiry_opened",
     ];
     for name in rare {
         assert!(seen.borrow().contains(name), "no case has reached {name}");

@@ -138,7 +138,8 @@ impl Shop {
         let history = self.history();
         let reports = match Event::read(event).expect("an event about the intent").subject {
             Subject::Payment(payment::Notice::Disputed(dispute)) => {
-                vec![Report::Dispute { dispute, is_current: false }]
+                let inquiry = records::inquiry_report(&event["data"]["object"], &history);
+                vec![inquiry.unwrap_or(Report::Dispute { dispute, is_current: false })]
             }
             Subject::Payment(notice) => vec![Report::Notice(notice)],
             Subject::Refund(refund) => Vec::from_iter(refund.report(&history, Source::Webhook)),
@@ -171,6 +172,8 @@ impl Shop {
             let finding = compare::refund(&self.history(), &refund);
             record(self, finding);
         }
+        let finding = self.dispute.as_ref().and_then(|object| compare::inquiry(&self.history(), object));
+        record(self, finding);
         if let Some(dispute) = self.dispute.as_ref().and_then(records::dispute) {
             let finding = compare::dispute(&self.payment(), Some(self.world.order(ORDER)), &dispute);
             record(self, finding);
@@ -209,9 +212,11 @@ impl Shop {
         }
     }
 
-    /// A dispute goes from `needs_response` to `lost` or `won`, and seldom from `lost` to `won`.
+    /// A dispute goes from `needs_response` to `lost` or `won`, and seldom from `lost` to `won`. It can begin as an inquiry.
     pub fn dispute_becomes(&mut self, status: &str) {
-        let rank = |status: &str| ["needs_response", "lost", "won"].iter().position(|known| *known == status);
+        let rank = |status: &str| {
+            ["warning_needs_response", "needs_response", "lost", "won"].iter().position(|known| *known == status)
+        };
         if self.is("succeeded")
             && rank(status) > self.dispute.as_ref().and_then(|dispute| rank(dispute["status"].as_str()?))
         {

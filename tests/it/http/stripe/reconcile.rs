@@ -157,3 +157,24 @@ async fn closed_inquiry_becomes_a_chargeback_only_if_stripe_says_so_now() {
     assert_eq!(at.reconcile(json!({})).await, [""; 0]);
     at.shop.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn inquiry_that_becomes_a_chargeback_is_found_by_an_event_or_by_a_reconciliation() {
+    let at = Setup::start(Kind::Stripe).await;
+    at.shop.stock("mug", 3).await;
+    for (quantity, id, intent, has_event) in [(1, "dp_1", "pi_1", true), (2, "dp_2", "pi_2", false)] {
+        let path = at.confirmed(quantity).await;
+        at.event("charge.dispute.created", &at_stripe(id, intent, 999, "warning_needs_response")).await.is(200);
+        at.reaches(&path, "/status", "needs_attention").await;
+        at.post(&path, "resolve", &json!({"action": "acknowledge"})).await.is(200);
+        let chargeback = at_stripe(id, intent, 999, "needs_response");
+        at.stripe.books().disputes.push(chargeback.clone());
+        if has_event {
+            at.event("charge.dispute.updated", &chargeback).await.is(200);
+        } else {
+            assert_eq!(at.reconcile(json!({"apply": true})).await, ["dispute dp_2 resolved"]);
+        }
+        at.until(&path, |order| order["attention"].as_str().is_some_and(|why| why.contains("chargeback"))).await;
+    }
+    at.shop.stop().await;
+}

@@ -16,6 +16,10 @@ use std::fmt::Display;
 const LOST: &str = "dispute_lost";
 const CLOSED: &str = "dispute_lost_and_closed";
 
+/// The codes with which Stripe refuses a refund or reports its failure, because of a dispute.
+const DISPUTED: [&str; 3] = [payment::DISPUTED, "refund_disputed_payment", "charge_for_pending_refund_disputed"];
+const REFUNDED_ALREADY: &str = "charge_already_refunded";
+
 /// The start of the text of each conflict. None is the start of another.
 pub(super) const CONFLICTS: &[(Conflict, &str)] = &[
     (Conflict::ActionNotPossible, "this action is not possible: "),
@@ -64,8 +68,10 @@ impl From<String> for Attention {
             Cause::UnknownOutcome
         } else if text.starts_with(payment::VOID_DECLINED) {
             Cause::VoidDeclined
-        } else if text.contains(payment::DISPUTED) {
+        } else if DISPUTED.iter().any(|code| text.contains(code)) {
             Cause::Disputed
+        } else if text.contains(REFUNDED_ALREADY) {
+            Cause::RefundedAlready
         } else {
             Cause::Other
         };

@@ -110,6 +110,18 @@ pub fn dispute(object: &Value) -> Option<Dispute> {
     Some(Dispute { id: word(&object["id"])?, status, reason, amount: money(object, "amount") })
 }
 
+/// The report that an inquiry has begun, or has become a chargeback; `None` if the dispute shows neither.
+pub fn inquiry_report(object: &Value, history: &History) -> Option<Report> {
+    let dispute = dispute(object)?;
+    match object["status"].as_str()? {
+        "warning_needs_response" | "warning_under_review" if history.state().dispute_status(&dispute.id).is_none() => {
+            Some(Report::Inquiry(dispute))
+        }
+        "needs_response" | "under_review" if history.is_inquiry(&dispute.id) => Some(Report::Escalation(dispute)),
+        _ => None,
+    }
+}
+
 /// A dispute is prevented either by a resolution, which pays the customer, or by a block, which moves no money.
 fn is_blocked(dispute: &Value) -> bool {
     match dispute["payment_method_details"]["card"]["case_type"].as_str() {

@@ -26,6 +26,7 @@ use quorate_http::{
     routes,
 };
 use quorate_runtime::{
+    __private::Feature,
     cluster::{AskOptions, Cluster, Consistency, Listing, Receipt, Unavailable},
     config::Secret,
 };
@@ -84,12 +85,13 @@ pub async fn receive(
     if let Some(stripe) = super::shared(&api.cluster) {
         Box::pin(stripe.api.complete_event(&mut event)).await.map_err(unreadable)?;
     }
+    let object = &event["data"]["object"];
     let Some(event) = Event::read(&event) else { return Ok(ignored()) };
     let Some(id) = payment_of(&api.cluster, &event.intent, event.payment_id.as_deref()).await? else {
         return Ok(ignored());
     };
     let mut receipt = None;
-    for report in reports(&api.cluster, &id, &event.intent, event.subject).await? {
+    for report in reports(&api.cluster, &id, &event.intent, event.subject, object).await? {
         let command = Command::GatewayReported { authorization: event.intent.clone(), report, deferrals: 0 };
         receipt = send(&api.cluster, &id, command).await?;
     }
@@ -137,10 +139,16 @@ pub(super) fn unreadable(error: Error) -> Problem {
     }
 }
 
-async fn reports(cluster: &Cluster, payment_id: &str, intent: &str, subject: Subject) -> Result<Vec<Report>, Problem> {
+async fn reports(
+    cluster: &Cluster,
+    payment_id: &str,
+    intent: &str,
+    subject: Subject,
+    object: &Value,
+) -> Result<Vec<Report>, Problem> {
     let (refunds, source) = match (subject, super::shared(cluster)) {
         (Subject::Payment(Notice::Disputed(dispute)), _) => {
-            return Ok(vec![dispute_report(cluster, payment_id, dispute).await?]);
+            return Ok(vec![dispute_report(cluster, payment_id, dispute, object).await?]);
         }
         (Subject::Payment(notice), _) => return Ok(vec![Report::Notice(notice)]),
         (Subject::Refund(refund), _) => (vec![refund], Source::Webhook),
@@ -155,8 +163,19 @@ async fn reports(cluster: &Cluster, payment_id: &str, intent: &str, subject: Sub
 }
 
 /// An event that contradicts the payment is either old, or the dispute has changed again. Only Stripe knows which.
-async fn dispute_report(cluster: &Cluster, payment_id: &str, dispute: Dispute) -> Result<Report, Problem> {
-    let payment = cluster.entity::<Payment>(payment_id).state(Consistency::Linearizable).await?.state;
+async fn dispute_report(
+    cluster: &Cluster,
+    payment_id: &str,
+    dispute: Dispute,
+    object: &Value,
+) -> Result<Report, Problem> {
+    let history = History::read(cluster, payment_id, Consistency::Linearizable).await?;
+    if cluster.supports(Feature::Accounts)
+        && let Some(report) = records::inquiry_report(object, &history)
+    {
+        return Ok(report);
+    }
+    let payment = history.state();
     let is_doubtful = payment.knows_dispute(&dispute, false) && !payment.knows_dispute(&dispute, true);
     let mut current = None;
     if is_doubtful && let Some(stripe) = super::shared(cluster) {

@@ -9,7 +9,7 @@ use crate::{
         stripe::{
             SHOP,
             event::of_intent,
-            records::{Refund, Source, money},
+            records::{self, Refund, Source, money},
             routes::is_id,
         },
     },
@@ -92,6 +92,17 @@ pub fn dispute(payment: &State, order: Option<&order::State>, dispute: &Dispute)
     let difference =
         Difference::new(Kind::Dispute, &dispute.id, dispute.amount, format!("the dispute is {status} at Stripe"));
     Some((difference, Some(Report::Dispute { dispute: dispute.clone(), is_current: true })))
+}
+
+/// Finds an inquiry that the payment does not know, or one that has become a chargeback.
+pub fn inquiry(history: &History, object: &Value) -> Option<Finding> {
+    let report = records::inquiry_report(object, history)?;
+    let (dispute, detail) = match &report {
+        Report::Inquiry(dispute) => (dispute, "the dispute is an open inquiry at Stripe"),
+        Report::Escalation(dispute) => (dispute, "the inquiry has become a chargeback at Stripe"),
+        _ => return None,
+    };
+    Some((Difference::new(Kind::Dispute, &dispute.id, dispute.amount, detail), Some(report)))
 }
 
 /// The id and the data of the payment that an intent of this shop was made for; `None` if its metadata names none.

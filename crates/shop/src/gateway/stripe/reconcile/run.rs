@@ -25,6 +25,7 @@ use crate::{
 use futures::{FutureExt, StreamExt, TryStreamExt, future::BoxFuture, stream};
 use quorate_entity::newest_first;
 use quorate_http::problem::{Code, Problem};
+use quorate_runtime::__private::Feature;
 use quorate_runtime::cluster::{Cluster, Consistency, Listing, Place};
 use serde_json::Value;
 use std::time::Duration;
@@ -235,6 +236,13 @@ impl Run<'_> {
                 .await;
         };
         let history = History::read(self.cluster, &id, Consistency::Linearizable).await?;
+        if self.cluster.supports(Feature::Accounts)
+            && let Some(finding) = compare::inquiry(&history, object)
+        {
+            return self
+                .record(&history, intent, finding, &|after: &History| compare::inquiry(after, object).is_none())
+                .await;
+        }
         let order = self.order(history.state().order_id.as_deref()).await?;
         let Some(finding) = compare::dispute(history.state(), order.as_ref(), &dispute) else { return Ok(Vec::new()) };
         self.record(&history, intent, finding, &|after: &History| after.state().knows_dispute(&dispute, true)).await
