@@ -5,6 +5,7 @@ mod runs;
 mod stock;
 mod upkeep;
 mod work;
+mod work_lists;
 
 use crate::{
     browser::Browser,

@@ -8,7 +8,7 @@ use quorate::shop::Currency;
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-const ITEMS: &str = "[data-key=Items]";
+pub(super) const ITEMS: &str = "[data-key=Items]";
 const CLOSED: &str = "document.querySelector('dialog') === null";
 /// The node gets the page's next change, but the page does not get the answer.
 const LOSE_NEXT_ANSWER: &str = "var realFetch = fetch; fetch = async (url, request) => {
@@ -19,7 +19,7 @@ const LOSE_NEXT_ANSWER: &str = "var realFetch = fetch; fetch = async (url, reque
 }; 1";
 
 /// Starts a node with plenty of each SKU, and opens its console.
-async fn shop() -> (Cluster, Browser) {
+pub(super) async fn shop() -> (Cluster, Browser) {
     let cluster = Cluster::start(1).await;
     for sku in ["mug", "book", "lamp"] {
         cluster.node(0).put(&format!("/v1/inventory/{sku}"), &json!({"on_hand": 100})).await;
@@ -39,7 +39,7 @@ pub(super) async fn place(node: &Node, members: Value) -> String {
     placed["id"].as_str().unwrap_or_else(|| panic!("no order: {placed}")).to_owned()
 }
 
-async fn act(node: &Node, id: &str, action: &str, body: Value) {
+pub(super) async fn act(node: &Node, id: &str, action: &str, body: Value) {
     let answer = node.post(&format!("/v1/orders/{id}/{action}"), &body, &[("prefer", "wait=20")]).await.json();
     assert_eq!(answer["id"], id, "{answer}");
 }
@@ -52,12 +52,12 @@ async fn amounts(node: &Node, id: &str, list: &str) -> Vec<i64> {
 }
 
 /// Confirms the dialog, and waits until it is closed.
-async fn confirm(browser: &mut Browser, name: &str) {
+pub(super) async fn confirm(browser: &mut Browser, name: &str) {
     browser.press(name).await;
     browser.wait(CLOSED).await;
 }
 
-async fn close(browser: Browser) {
+pub(super) async fn close(browser: Browser) {
     assert_eq!(browser.errors, Vec::<String>::new());
     browser.close().await;
 }

@@ -4,7 +4,7 @@ use crate::currencies;
 use std::sync::LazyLock;
 
 /// The files share one scope, so they can use each other's functions. Pages are listed in this order.
-const FILES: [&str; 15] = [
+const FILES: [&str; 16] = [
     include_str!("money.js"),
     include_str!("parts.js"),
     include_str!("order_lines.js"),
@@ -15,6 +15,7 @@ const FILES: [&str; 15] = [
     include_str!("order_inputs.js"),
     include_str!("order_resolutions.js"),
     include_str!("order_actions.js"),
+    include_str!("order_address.js"),
     include_str!("orders.js"),
     include_str!("payments.js"),
     include_str!("stock_import.js"),

@@ -3,7 +3,7 @@
 /* global amountField, button, checkbox, chosenAmount, chosenItems, count, field, h, itemList, leftToReturn, leftToShip */
 /* global money, moneyButton, moneyText, optional, OrderDialog, parseAmount, quantities, reasonField, RESOLUTIONS, unitsIn */
 /* global withNames */
-/* exported orderActions, trackingButton, undoButton */
+/* exported orderActions, trackingButton, undoButton, undoPaymentButton */
 
 const hasStatus = (...statuses) => (order) => statuses.includes(order.status);
 /** True for an order that needs attention and is not being cancelled. */
@@ -63,8 +63,19 @@ const RECORD_PAYMENT = {
     [amountField(`Amount in ${currency}`, form, `${money(amount_due)} is due.`), field("Reference (optional)", "reference", { maxlength: 140 })],
   bodyOf: ({ amount_due }, form) => ({ amount: chosenAmount(form, amount_due, "is due"), reference: optional(form, "reference") }),
   describe: ({ amount_due }, { amount }) =>
-    `${money(amount)} has arrived, and ${money({ ...amount, amount: amount_due.amount - amount.amount })} stays due. This cannot be undone.`,
+    `${money(amount)} has arrived, and ${money({ ...amount, amount: amount_due.amount - amount.amount })} stays due.`,
   confirmWith: (_, { amount }) => `Record ${money(amount)}`,
+};
+
+const CREDIT = {
+  name: "Credit", title: "Credit a part of the invoice", confirm: "Credit", done: "The amount due is lowered.",
+  route: "POST /v1/orders/{id}/credits",
+  isPossible: (order) => order.payment_status === "due",
+  fields: ({ currency, amount_due }, form) => [amountField(`Amount in ${currency}`, form, `${money(amount_due)} is due.`), reasonField()],
+  bodyOf: ({ amount_due }, form) => ({ amount: chosenAmount(form, amount_due, "is due"), reason: optional(form, "reason") }),
+  describe: ({ amount_due }, { amount }) =>
+    `The customer need not pay ${money(amount)}, and ${money({ ...amount, amount: amount_due.amount - amount.amount })} stays due. This cannot be undone.`,
+  confirmWith: (_, { amount }) => `Credit ${money(amount)}`,
 };
 
 const CANCEL = {
@@ -109,6 +120,22 @@ function undoButton(order, { id, items }) {
   return action.isPossible(order) && button("Undo", () => new OrderDialog(order, action).open());
 }
 
+function undoPaymentButton(order, { id, amount }) {
+  const action = {
+    title: "Undo this payment?", confirm: "Undo payment", isDanger: true, done: "The payment is undone.",
+    route: "DELETE /v1/orders/{id}/payments/{payment}", partId: id,
+    isPossible: (now) => id !== undefined && now.payments.some((payment) => payment.id === id) && now.amount_paid.amount - amount.amount >= now.refunded.amount,
+    fields: () => h("p", {}, "Do this only if the payment was recorded by mistake. To give money back, record a refund."),
+    bodyOf: () => undefined,
+    describe: ({ amount_due, amount_owed }) => {
+      const offset = Math.min(amount_owed.amount, amount.amount);
+      const due = money({ ...amount, amount: amount_due.amount + amount.amount - offset });
+      return `${due} will be due${offset > 0 ? `, and you will owe the customer ${money({ ...amount, amount: offset })} less` : ""}. No money is moved.`;
+    },
+  };
+  return action.isPossible(order) && button("Undo", () => new OrderDialog(order, action).open(), { label: `Undo the payment of ${money(amount)}` });
+}
+
 function trackingButton(order, { id, tracking }) {
   const name = tracking === undefined ? "Add tracking" : "Correct tracking";
   const action = {
@@ -124,7 +151,7 @@ function trackingButton(order, { id, tracking }) {
 }
 
 function orderActions(order) {
-  const possible = [...RESOLUTIONS, SHIP, RECORD_PAYMENT, RETURN, REFUND, CANCEL_ITEMS, CANCEL_ORDER, CANCEL_REST].filter((action) => action.isPossible(order));
+  const possible = [...RESOLUTIONS, SHIP, RECORD_PAYMENT, CREDIT, RETURN, REFUND, CANCEL_ITEMS, CANCEL_ORDER, CANCEL_REST].filter((action) => action.isPossible(order));
   // With a key, a button never turns into another action while somebody is about to press it.
   return possible.map((action) => {
     const element = button(action.name, () => new OrderDialog(order, action).open(), { style: action.isMain ? "main" : "" });

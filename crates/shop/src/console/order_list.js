@@ -1,7 +1,7 @@
 // The list of orders: search, filters and export.
 
-/* global askToExport, attempt, button, call, choice, empty, field, filters, h, itemList, link, money, PAGE, pager */
-/* global statusBadge, statusChoice, table, time, words */
+/* global askToExport, attempt, button, call, choice, empty, field, filters, h, itemList, leftToShip, link, money, PAGE */
+/* global pager, statusBadge, statusChoice, table, time, withNames, words */
 /* exported findOrders, orderListHead, showOrders */
 
 const ORDER_STATUSES = [
@@ -9,8 +9,20 @@ const ORDER_STATUSES = [
   "partially_returned", "returned", "rejected", "expired", "compensating", "cancelled", "needs_attention",
 ];
 
+/** The server's work lists, by their names in the address. */
+const WORK_LISTS = new Map([
+  ["to_ship", { name: "To ship", filter: { to_ship: true }, none: "Nothing is left to ship." }],
+  ["unpaid", { name: "Unpaid", filter: { payment_status: "due" }, none: "No order is unpaid." }],
+]);
+
 /** Lists that staff work through. */
-const TABS = [["", "All"], ["confirmed", "To ship"], ["partially_fulfilled", "Partly shipped"], ["backordered", "Waiting for stock"], ["needs_attention", "Needs attention"]];
+const TABS = [
+  { name: "All" },
+  ...[...WORK_LISTS].map(([list, { name }]) => ({ name, list })),
+  { name: "Partly shipped", status: "partially_fulfilled" },
+  { name: "Waiting for stock", status: "backordered" },
+  { name: "Needs attention", status: "needs_attention" },
+];
 
 /** The parameters that a search text is tried as: their names for people, and the texts that they can match. */
 const SEARCHES = {
@@ -23,15 +35,15 @@ const SEARCHES = {
 /** A page of orders. `matched` names the parameters under which the search text was found. */
 async function findOrders(query) {
   const find = query.find?.trim() ?? "";
-  const common = { ...statusAndDates(query), limit: PAGE, starting_after: query.after };
-  if (find === "") return { ...(await call("GET /v1/orders", { query: common })), matched: [] };
+  const common = { ...filtersOf(query), limit: PAGE, starting_after: query.after };
+  if (find === "") return { ...(await readOrders(common)), matched: [] };
   if (find.startsWith("ord_")) {
     const { value, error } = await attempt(call("GET /v1/orders/{id}", { id: find }));
     if (value !== undefined) return { data: [value], has_more: false, matched: [] };
     if (error.status !== 404) throw error;
   }
   const names = Object.keys(SEARCHES).filter((name) => SEARCHES[name].pattern.test(find));
-  const pages = await Promise.all(names.map((name) => call("GET /v1/orders", { query: { ...common, [name]: find } }).catch((error) => {
+  const pages = await Promise.all(names.map((name) => readOrders({ ...common, [name]: find }).catch((error) => {
     // For example, the text is too long for a SKU.
     if (error.problem?.errors?.[0]?.field === name) return { data: [], has_more: false };
     throw error;
@@ -39,13 +51,21 @@ async function findOrders(query) {
   return { ...mergePages(pages), matched: names.filter((_, at) => pages[at].data.length > 0) };
 }
 
-function statusAndDates({ status, from, to }) {
+/** One page. The search continues if the server's time has ended before the first match. */
+function readOrders(query) {
+  return call("GET /v1/orders", { query }).catch((error) => {
+    const last = error.problem?.starting_after;
+    return last === undefined || last === query.starting_after ? Promise.reject(error) : readOrders({ ...query, starting_after: last });
+  });
+}
+
+function filtersOf({ list, status, from, to }) {
   const midnight = (day, later) => {
     const at = new Date(`${day}T00:00`);
     at.setDate(at.getDate() + later);
     return at.toISOString();
   };
-  return { status, created_after: from && midnight(from, 0), created_before: to && midnight(to, 1) };
+  return { ...WORK_LISTS.get(list)?.filter, status, created_after: from && midnight(from, 0), created_before: to && midnight(to, 1) };
 }
 
 /** One page in the server's order. It ends with the first page that has more, so the next one skips no order. */
@@ -57,36 +77,53 @@ function mergePages(pages) {
 }
 
 function showOrders({ data, has_more }, query) {
-  const { find = "", status = "", from = "", to = "", after } = query;
+  const { list = "", find = "", status = "", from = "", to = "", after } = query;
   const isFiltered = [find, status, from, to].some(Boolean);
   const search = (asked) => {
-    location.hash = link(["orders"], { ...asked, find: asked.find.trim() });
+    location.hash = link(["orders"], { list, ...asked, find: asked.find.trim() });
+  };
+  const tab = ({ name, ...of }) => {
+    const isCurrent = list === "" ? of.list === undefined && (of.status ?? "") === status : of.list === list;
+    return h("a", { href: link(["orders"], { ...query, list: of.list, status: of.status, after: "" }), "aria-current": isCurrent ? "page" : null }, name);
   };
   const nothing = isFiltered || after
     ? empty("No order matches.", "Enter a whole customer id, e-mail address, SKU or order number.")
-    : empty("No orders yet.", "New orders appear here by themselves.");
+    : empty(WORK_LISTS.get(list)?.none ?? "No orders yet.", "New orders appear here by themselves.");
   return [
-    h("nav", { class: "tabs", "aria-label": "Lists", "data-key": "tabs" }, TABS.map(([value, name]) =>
-      h("a", { href: link(["orders"], { ...query, status: value, after: "" }), "aria-current": value === status ? "page" : null }, name))),
+    h("nav", { class: "tabs", "aria-label": "Lists", "data-key": "tabs" }, TABS.map(tab)),
     filters(search,
       field("Customer or order number", "find", { type: "search", value: find, placeholder: "Customer, e-mail, SKU or order number" }),
       statusChoice(ORDER_STATUSES, status),
       field("From", "from", { type: "date", value: from }), field("To", "to", { type: "date", value: to }),
-      isFiltered && h("a", { href: link(["orders"]) }, "Clear")),
-    h("div", { "data-key": "orders" }, data.length === 0 ? nothing : orderTable(data)),
+      isFiltered && h("a", { href: link(["orders"], { list }) }, "Clear")),
+    h("div", { "data-key": "orders" }, data.length === 0 ? nothing : orderTable(data, list)),
     pager("orders", query, has_more && data.at(-1).id, ["Newest orders", "Older orders"]),
   ];
 }
 
-function orderTable(orders) {
+function orderTable(orders, list) {
   return table("Orders, newest first", orders, (order) => order.id, [
     ["Order", (order) => h("a", { href: link(["orders", order.id]), class: "id" }, order.number)],
     ["Customer", (order) => [h("span", { class: "line" }, order.customer_id), order.email && h("small", { class: "line" }, order.email)], "medium"],
-    ["Items", (order) => h("span", { class: "line" }, itemList(order.items, 10)), "wide"],
-    ["Status", (order) => [statusBadge(order.status), order.payment_status === "due" && [" ", statusBadge("due")]]],
+    list === "to_ship" ? ["Left to ship", (order) => itemLine(leftToShip(order)), "wide"] : ["Items", orderedItems, "wide"],
+    ["Status", (order) => [statusBadge(order.status), moneyNotes(order).map((note) => [" ", statusBadge(note)])]],
     ["Total", (order) => money(order.total), "number end"],
+    list === "unpaid" && ["Due", (order) => order.amount_due && money(order.amount_due), "number labelled"],
     ["Placed", (order) => time(order.created_at), "number end"],
-  ], "linked");
+  ].filter(Boolean), "linked");
+}
+
+/** The line can be narrower than its text, so the number of lines is shown below it. */
+const itemLine = (items) => [h("span", { class: "line" }, itemList(items, 10)), items.length > 1 && h("small", {}, `${items.length.toLocaleString()} lines`)];
+
+function orderedItems(order) {
+  const cancelled = withNames(order, order.cancellations.flatMap((part) => part.items));
+  return [itemLine(order.items), cancelled.length > 0 && h("small", { class: "line" }, `Cancelled: ${itemList(cancelled, 10)}`)];
+}
+
+/** The facts about an order's money that its status does not show. */
+function moneyNotes({ payment_status, amount_lost }) {
+  return [["due", "refunded", "partially_refunded"].includes(payment_status) && payment_status, amount_lost?.amount > 0 && "dispute_lost"].filter(Boolean);
 }
 
 function orderListHead({ data, matched }, query) {
@@ -97,13 +134,15 @@ function orderListHead({ data, matched }, query) {
 
 function askToExportOrders(matched, query) {
   const find = query.find?.trim();
-  const chosen = [query.status && `Status: ${words(query.status)}.`, query.from && `From ${query.from}.`, query.to && `To ${query.to}.`];
+  const list = WORK_LISTS.get(query.list);
+  const chosen = [list && `List: ${list.name}.`, query.status && `Status: ${words(query.status)}.`, query.from && `From ${query.from}.`, query.to && `To ${query.to}.`];
   askToExport({
-    name: "orders", route: "GET /v1/orders/export",
+    name: "orders", route: "GET /v1/orders/export", format: "excel",
     content: [
       h("p", {}, [find, ...chosen].some(Boolean) ? ["The file has all orders that match.", ...chosen].filter(Boolean).join(" ") : "The file has all orders."),
       find && choice("Search", "by", matched.map((name) => [name, `${SEARCHES[name].name}: ${find}`]), matched[0]),
+      choice("Rows", "rows", [["orders", "One for each order"], ["lines", "One for each line of an order"]], "orders"),
     ].filter(Boolean),
-    queryOf: (form) => ({ ...statusAndDates(query), ...(find && { [form.get("by")]: find }) }),
+    queryOf: (form) => ({ ...filtersOf(query), rows: form.get("rows"), ...(find && { [form.get("by")]: find }) }),
   });
 }

@@ -1,7 +1,8 @@
 // One order: its customer, its lines and sums, and its parcels and refunds.
 
-/* global call, card, disputeText, disputeTone, facts, h, itemList, linesOf, link, money, orderActions, readTimeline */
-/* global attentionText, productNames, reasonText, showTimeline, statusBadge, table, time, trackingButton, undoButton, withNames, words */
+/* global addressFacts, call, card, disputeText, disputeTone, facts, h, itemList, linesOf, link, money, orderActions, readTimeline */
+/* global attentionText, productNames, reasonText, showTimeline, statusBadge, table, time, trackingButton, undoButton */
+/* global undoPaymentButton, withNames, words */
 /* exported orderHead, readOrder, showOrder */
 
 async function readOrder(id) {
@@ -28,24 +29,21 @@ function showOrder({ order, payment, timeline }) {
   return [
     order.attention && h("p", { class: "notice bad", "data-key": "attention" }, h("b", {}, "Needs attention: "), attentionText(order)),
     customerCard(order),
-    card("Items", lineTable(order), totals(order, payment)),
+    card("Items", lineTable(order), totals(order)),
     h("div", { class: "columns", "data-key": "columns" },
       card("Timeline", showTimeline(order, timeline)),
-      h("div", { class: "stack" }, parcelCard(order), paymentCard(order), refundCard(order), detailCard(order, payment))),
+      h("div", { class: "stack" }, parcelCard(order), paymentCard(order), creditCard(order), refundCard(order), detailCard(order, payment))),
   ];
 }
 
-function customerCard({ customer_id, email, shipping_address, billing_address }) {
+function customerCard(order) {
+  const { customer_id, email } = order;
   return card("Customer", facts([
     ["Customer id", h("a", { href: link(["orders"], { find: customer_id }) }, customer_id)],
     email && ["E-mail", h("a", { href: `mailto:${encodeURIComponent(email).replace("%40", "@")}` }, email)],
-    shipping_address && ["Ship to", addressOf(shipping_address), "lines"],
-    billing_address && ["Bill to", addressOf(billing_address), "lines"],
+    ...addressFacts(order),
   ]));
 }
-
-const addressOf = ({ name, line1, line2, postal_code, city, state, country, phone }) =>
-  [name, line1, line2, [postal_code, city].filter(Boolean).join(" "), [state, country].filter(Boolean).join(", "), phone].filter(Boolean).join("\n");
 
 function lineTable(order) {
   const lines = linesOf(order);
@@ -62,22 +60,30 @@ function lineTable(order) {
   ].filter(Boolean));
 }
 
-function totals(order, payment) {
+function totals(order) {
   const row = (name, amount, style = null) => h("div", { class: style }, h("dt", {}, name), h("dd", {}, money({ amount, currency: order.currency })));
   const names = productNames(order);
-  const paid = order.payments?.reduce((sum, one) => sum + one.amount.amount, 0) ?? payment?.captured?.amount ?? 0;
-  const refunded = (payment?.refunded ?? order.refunded).amount;
-  const lost = payment?.dispute?.status === "lost" ? Math.min(paid - refunded, payment.dispute.amount?.amount ?? paid) : 0;
   return h("dl", { class: "totals" },
     order.adjustments.length > 0 && row("Subtotal", order.subtotal.amount),
     order.adjustments.map((line) => row(adjustmentName(names, line), line.type === "discount" ? 0 - line.amount : line.amount)),
     row("Total", order.total.amount, "sum"),
-    refunded + lost > 0 && row("Paid", paid),
-    refunded > 0 && row("Refunded", -refunded),
-    lost > 0 && row("Lost in a dispute", -lost),
-    row("Net paid", paid - refunded - lost, "sum"),
-    order.amount_due && row("Due", order.amount_due.amount, "sum"),
-    order.amount_owed?.amount > 0 && row("Owed to the customer", order.amount_owed.amount, "sum"));
+    // During an upgrade, the order can come from a node that shows no account.
+    order.amount_paid && accountRows(order).map((entry) => row(...entry)));
+}
+
+/** The server's account of an order, as `[name, minor units, class]`. */
+function accountRows(order) {
+  const [paid, credited, refunded, lost, owed] =
+    [order.amount_paid, order.amount_credited, order.refunded, order.amount_lost, order.amount_owed].map((part) => part?.amount ?? 0);
+  return [
+    credited > 0 && ["Credited", -credited],
+    refunded + lost > 0 && ["Paid", paid],
+    refunded > 0 && ["Refunded", -refunded],
+    lost > 0 && ["Lost in a dispute", -lost],
+    ["Net paid", paid - refunded - lost, "sum"],
+    order.amount_due && ["Due", order.amount_due.amount, "sum"],
+    owed > 0 && ["Owed to the customer", owed, "sum"],
+  ].filter(Boolean);
 }
 
 function adjustmentName(names, { type, name, sku, on, included }) {
@@ -92,10 +98,18 @@ function parcelCard(order) {
   ]));
 }
 
-function paymentCard({ payments = [] }) {
-  return payments.length > 0 && card("Payments", table("Payments", payments, (payment) => payment.created_at, [
+function paymentCard(order) {
+  const { payments = [] } = order;
+  return payments.length > 0 && card("Payments", table("Payments", payments, (payment) => payment.id, [
     ["Recorded", (payment) => [time(payment.created_at), h("small", {}, payment.reference)]],
-    ["Amount", (payment) => money(payment.amount), "number end"],
+    ["Amount", (payment) => [h("div", {}, money(payment.amount)), undoPaymentButton(order, payment)], "number end"],
+  ]));
+}
+
+function creditCard({ credits = [] }) {
+  return credits.length > 0 && card("Credits", table("Credits", credits, (credit) => credit.created_at, [
+    ["Given", (credit) => [time(credit.created_at), h("small", {}, credit.reason)]],
+    ["Amount", (credit) => money(credit.amount), "number end"],
   ]));
 }
 

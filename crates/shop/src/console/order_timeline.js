@@ -37,6 +37,7 @@ const STEPS = {
   stock_reserved: ["Stock reserved"],
   stock_refused: ["Not enough stock", "bad"],
   stock_backordered: ["Waiting for new stock", "warn"],
+  lines_queued: ["Missing items queued"],
   backorder_served: ["New stock reserved"],
   payment_authorized: ["Payment authorized"],
   payment_action_required: ["Customer must confirm the payment", "warn"],
@@ -75,6 +76,8 @@ const STEPS = {
   refund_total_changed: ["The refunds have changed at the payment gateway"],
   payment_deferred: ["The customer pays outside the gateway"],
   payment_recorded: ["Payment recorded", "good"],
+  payment_undone: ["Payment undone", "warn"],
+  credited: ["Credit given"],
   due_lowered: ["Amount due lowered"],
   refund_owed: ["The customer is owed money", "warn"],
   refund_chosen: ["Staff have chosen the refund"],
@@ -110,7 +113,7 @@ function eventDetail(order, { data }) {
   const parts = [
     data.items && itemList(withNames(order, data.items), 10), data.tracking && `Tracking ${data.tracking}`, data.refund && `Refund ${money(data.refund)}`,
     data.refund_shipping && "With shipping", data.restock === false && "Not put back into stock", data.attention,
-    data.amount && money(data.amount), data.sku, data.reference, typeof data.reason === "string" && data.reason, data.ending && reasonText(data.ending.reason),
+    data.amount && money(data.amount), data.sku, data.skus?.join(", "), data.reference, typeof data.reason === "string" && data.reason, data.ending && reasonText(data.ending.reason),
   ].filter(Boolean);
   return parts.length > 0 && h("small", {}, parts.join(" · "));
 }

@@ -7,7 +7,7 @@ const TONES = {
   confirmed: "accent", partially_fulfilled: "accent", authorized: "accent",
   fulfilled: "good", captured: "good", succeeded: "good",
   backordered: "warn", due: "warn", compensating: "warn", requires_action: "warn",
-  rejected: "bad", needs_attention: "bad", declined: "bad", failed: "bad", unknown: "bad", unresolved: "bad",
+  rejected: "bad", needs_attention: "bad", dispute_lost: "bad", declined: "bad", failed: "bad", unknown: "bad", unresolved: "bad",
 };
 
 /** The status of an order, a payment or a refund. */
@@ -27,10 +27,11 @@ function checkbox(label, name, props = {}) {
 }
 
 /** Asks for the format, and saves a table. `queryOf(form)` returns the filters. */
-function askToExport({ name, route, content, queryOf = () => ({}) }) {
+function askToExport({ name, route, content, format = "csv", queryOf = () => ({}) }) {
+  const formats = [["excel", "CSV, for Excel"], ["csv", "CSV, for other programs"], ["jsonl", "JSON Lines"]];
   ask({
     title: `Export ${name}`, confirm: "Download",
-    content: [content, choice("Format", "format", [["csv", "CSV, for a spreadsheet"], ["jsonl", "JSON Lines, for programs"]], "csv")],
-    act: (form) => download(route, { ...queryOf(form), format: form.get("format") }, `${name}.${form.get("format")}`),
+    content: [content, choice("Format", "format", formats, format)],
+    act: (form) => download(route, { ...queryOf(form), format: form.get("format") }, `${name}.${form.get("format") === "jsonl" ? "jsonl" : "csv"}`),
   });
 }
