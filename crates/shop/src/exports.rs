@@ -1,19 +1,23 @@
 //! Exports of orders and stock. Programs rely on the names and positions of columns: append new ones.
 
+mod lines;
+
 use crate::{
     Money, OrderView, StockView,
-    lists::{OrderSearch, StockSearch},
+    lists::{OrderSearch, StockSearch, WorkFilters},
     openapi::{ConsistencyParam, ExportParams, OrderFilters, StockFilters},
     order::{AdjustmentKind, additions::Additions},
 };
 use axum::{extract::State, http::Uri, response::Response};
+use lines::LineRow;
 use quorate_http::{
     Api, Routes,
     extract::Params,
     problem::Problem,
     reply, routes,
-    table::{Columns, Format, export},
+    table::{Columns, Format, export, export_rows},
 };
+use utoipa::{IntoParams, ToSchema};
 
 /// Entries that an export reads at a time.
 const STEP: usize = 100;
@@ -22,10 +26,33 @@ pub fn routes() -> Routes {
     routes![orders, inventory]
 }
 
+/// The thing that one row of an export of orders describes.
+#[derive(Clone, Copy, ToSchema)]
+#[schema(rename_all = "lowercase")]
+enum Rows {
+    Orders,
+    Lines,
+}
+
+/// The query parameter that only the export of orders has.
+#[derive(IntoParams)]
+#[into_params(parameter_in = Query)]
+struct RowsParam {
+    /// `orders` (the default), or `lines`: one row for each line of an order.
+    #[param(inline)]
+    rows: Option<Rows>,
+}
+
+impl RowsParam {
+    fn of(params: &mut Params) -> Result<Self, Problem> {
+        Ok(Self { rows: params.choice("rows", &[("orders", Rows::Orders), ("lines", Rows::Lines)])? })
+    }
+}
+
 /// Export orders as a table, newest first: CSV with the most important columns, or whole orders as JSON Lines.
 #[utoipa::path(
     get, operation_id = "export_orders", path = "/v1/orders/export", tag = "orders",
-    params(OrderFilters, ExportParams, ConsistencyParam),
+    params(OrderFilters, WorkFilters, ExportParams, RowsParam, ConsistencyParam),
     responses(
         (status = 200, description = "All matching orders", content((String = "text/csv"), (String = "application/jsonl"))),
     ),
@@ -33,13 +60,17 @@ pub fn routes() -> Routes {
 pub async fn orders(State(api): State<Api>, uri: Uri) -> Result<Response, Problem> {
     let mut params = Params::of(&uri)?;
     let (format, consistency) = (Format::of(&mut params)?, reply::consistency(&mut params)?);
-    let search = OrderSearch::of(&mut params)?;
+    let RowsParam { rows } = RowsParam::of(&mut params)?;
+    let search = OrderSearch::of(&api, &mut params)?;
     params.finish()?;
     let read = move |after| {
         let (api, search) = (api.clone(), search.clone());
         async move { search.read(&api, after, STEP, consistency).await }
     };
-    export(format, "orders", read).await
+    match rows.unwrap_or(Rows::Orders) {
+        Rows::Orders => export(format, "orders", read).await,
+        Rows::Lines => export_rows(format, "order-lines", read, LineRow::all_of).await,
+    }
 }
 
 /// Export stock as a table, sorted by SKU. `POST /v1/inventory/import` accepts the file as it is.
@@ -110,7 +141,16 @@ impl Columns for OrderView {
         "amount_due_major",
         "payment",
         "reservation",
+        "amount_paid",
+        "amount_credited",
+        "amount_lost",
+        "amount_owed",
+        "amount_paid_major",
+        "amount_credited_major",
+        "amount_lost_major",
+        "amount_owed_major",
     ];
+    const TOO_LONG: &'static str = "too long for a cell; export with rows=lines";
 
     fn figures(&self) -> Vec<String> {
         let sum = |kind| self.adjustments.iter().filter(|one| one.kind == kind).map(|one| one.amount).sum::<i64>();
@@ -127,6 +167,9 @@ impl Columns for OrderView {
         cells.push(if terms.is_external { "external" } else { "gateway" }.to_owned());
         // An order's request accepts only ids that begin with `res_`, so a spreadsheet reads this cell as text.
         cells.push(terms.reservation.unwrap_or_default());
+        let amounts = [account.paid, account.credited, account.lost, account.owed];
+        cells.extend(amounts.map(|amount| amount.to_string()));
+        cells.extend(amounts.map(|amount| major(amount, self.currency.exponent())));
         cells
     }
 }

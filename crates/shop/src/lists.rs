@@ -22,10 +22,11 @@ use quorate_http::{
     routes,
 };
 use quorate_runtime::{
-    __private::Searched,
+    __private::{Feature, Searched},
     cluster::{Consistency, Listing, Place},
 };
 use std::ops::RangeInclusive;
+use utoipa::{IntoParams, ToSchema};
 
 /// SKUs that a filter reads at a time.
 const FILTER_STEP: usize = 100;
@@ -34,6 +35,33 @@ const NUMBER_CHARS_MAX: usize = 32;
 
 pub fn routes() -> Routes {
     routes![orders, payments, reservations, inventory]
+}
+
+/// The filters of orders that staff work from.
+#[derive(IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct WorkFilters {
+    /// `due`: only confirmed orders that are paid outside the gateway, and not in full yet.
+    #[param(inline)]
+    payment_status: Option<PaymentFilter>,
+    /// `true`: only orders with units that should leave now. `false`: only the others.
+    to_ship: Option<bool>,
+}
+
+/// The payment statuses that have a list.
+#[derive(Clone, Copy, ToSchema)]
+#[schema(rename_all = "lowercase")]
+enum PaymentFilter {
+    Due,
+}
+
+impl WorkFilters {
+    fn of(params: &mut Params) -> Result<Self, Problem> {
+        Ok(Self {
+            payment_status: params.choice("payment_status", &[("due", PaymentFilter::Due)])?,
+            to_ship: params.choice("to_ship", &[("true", true), ("false", false)])?,
+        })
+    }
 }
 
 /// List orders, newest first.
@@ -46,7 +74,7 @@ pub fn routes() -> Routes {
 /// problem's member `starting_after` has the value with which the search continues.
 #[utoipa::path(
     get, operation_id = "list_orders", path = "/v1/orders", tag = "orders",
-    params(OrderFilters, PageParams, ConsistencyParam),
+    params(OrderFilters, WorkFilters, PageParams, ConsistencyParam),
     responses(
         (status = 200, description = "A page of orders", body = List<OrderView>),
         (status = 400, response = ProblemResponse), (status = 429, response = ProblemResponse),
@@ -56,7 +84,7 @@ pub fn routes() -> Routes {
 pub async fn orders(State(api): State<Api>, uri: Uri) -> Result<Json<List<OrderView>>, Problem> {
     let mut params = Params::of(&uri)?;
     let asked = Asked::of(&mut params)?;
-    let search = OrderSearch::of(&mut params)?;
+    let search = OrderSearch::of(&api, &mut params)?;
     params.finish()?;
     let after = match asked.starting_after {
         Some(ref id) => Some(place_of(&api, id, asked.consistency).await?),
@@ -101,10 +129,13 @@ impl<V> Found<V> {
 
 /// The lists that together contain the orders that match all filters.
 #[derive(Clone)]
-pub struct OrderSearch(Vec<Listing>);
+pub struct OrderSearch {
+    listings: Vec<Listing>,
+    to_ship: Option<bool>,
+}
 
 impl OrderSearch {
-    pub fn of(params: &mut Params) -> Result<Self, Problem> {
+    pub fn of(api: &Api, params: &mut Params) -> Result<Self, Problem> {
         let customer = text(params, "customer_id", CUSTOMER_ID_CHARS_MAX)?;
         let number =
             text(params, "number", NUMBER_CHARS_MAX)?.map(|number| number.trim_start_matches('#').to_ascii_uppercase());
@@ -116,12 +147,17 @@ impl OrderSearch {
             return Err(invalid("metadata", "must be KEY=VALUE, for example metadata=channel%3Dweb"));
         }
         let statuses = params.choices("status", &Status::ALL.map(|status| (status.name(), status)))?;
+        let WorkFilters { payment_status, to_ship } = WorkFilters::of(params)?;
+        if payment_status.is_some() {
+            api.cluster.require(Feature::WorkLists)?;
+        }
         let created = created(params)?;
         // A shard begins with the first list, so those that are usually short come first.
         let lists = [
             (lists::NUMBER, number),
             (lists::EMAIL, email),
             (lists::CUSTOMER, customer),
+            (lists::UNPAID, payment_status.map(|PaymentFilter::Due| String::new())),
             (lists::METADATA, metadata),
             (lists::SKU, sku),
         ];
@@ -132,10 +168,15 @@ impl OrderSearch {
             let (list, of) = all.next().unwrap_or((lists::ALL, String::new()));
             all.fold(Listing::of(list, of), |listing, (list, of)| listing.and(list, of)).orders(created.clone())
         };
-        Ok(Self(match statuses[..] {
-            [] => vec![listing(None)],
-            _ => statuses.into_iter().map(|status| listing(Some(status))).collect(),
-        }))
+        let listings = if to_ship == Some(true) {
+            let is_asked = |status: &Status| statuses.is_empty() || statuses.contains(status);
+            lists::TO_SHIP_STATUSES.into_iter().filter(is_asked).map(Some).map(listing).collect()
+        } else if statuses.is_empty() {
+            vec![listing(None)]
+        } else {
+            statuses.into_iter().map(Some).map(listing).collect()
+        };
+        Ok(Self { listings, to_ship })
     }
 
     /// Searches until it has an order, or until the lists end.
@@ -162,14 +203,20 @@ impl OrderSearch {
         limit: usize,
         consistency: Consistency,
     ) -> Result<Found<OrderView>, Problem> {
-        let listings = self.0.iter().map(|listing| listing.clone().after(after.clone()).limit(limit));
-        let searches: Vec<_> = listings.map(|listing| search_orders(api, listing, consistency)).collect();
+        let listings = self.listings.iter().map(|listing| listing.clone().after(after.clone()).limit(limit));
+        let searches: Vec<_> = listings.map(|listing| search_orders(api, listing, self.to_ship, consistency)).collect();
         Ok(Found::merge(try_join_all(searches).await?, limit))
     }
 }
 
-async fn search_orders(api: &Api, listing: Listing, consistency: Consistency) -> Result<Found<OrderView>, Problem> {
-    let searched = api.cluster.search::<Order>(&listing.consistency(consistency), |_| true).await;
+async fn search_orders(
+    api: &Api,
+    listing: Listing,
+    to_ship: Option<bool>,
+    consistency: Consistency,
+) -> Result<Found<OrderView>, Problem> {
+    let keep = |state: &order::State| to_ship.is_none_or(|wanted| state.is_to_ship() == wanted);
+    let searched = api.cluster.search::<Order>(&listing.consistency(consistency), keep).await;
     let page = match searched.map_err(|error| unavailable(error, consistency))? {
         Searched::Found(page) => page,
         Searched::NothingUpTo(place) => return Ok(Found::NothingUpTo(place)),

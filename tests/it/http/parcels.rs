@@ -208,7 +208,7 @@ async fn basket_on_invoice_is_exported_and_refuses_wrong_requests_with_their_rea
     let path = format!("/v1/orders/{}", placed.text("id"));
     shop.wait_until(&path, "the order is confirmed", |order| order["payment_status"] == "due").await;
     let table = shop.get("/v1/orders/export").await_answer().await.is(200).text;
-    assert!(table.trim_end().ends_with(",76,476,0.76,4.76,external,"), "{table}");
+    assert!(table.trim_end().ends_with(",76,476,0.76,4.76,external,,0,0,0,0,0.00,0.00,0.00,0.00"), "{table}");
 
     let sent = shop.send("POST", &format!("{path}/fulfillments")).await_answer().await.is(200);
     let money = |amount: i64, currency: &str| json!({"amount": amount, "currency": currency});

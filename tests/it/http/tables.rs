@@ -1,6 +1,7 @@
 //! Imports of stock files as people and other shops write them, and exports for spreadsheets.
 
 mod named_columns;
+mod orders;
 mod other_shops;
 
 use super::{Answer, Shop, Value, json, order};
@@ -271,9 +272,12 @@ async fn every_export_of_stock_imports_unchanged_and_lists_filter_it() {
 async fn orders_are_exported_with_major_units_and_text_as_text() {
     let shop = Shop::start(1).await;
     for (currency, figures) in [
-        ("USD", "5,490,100,19.99,0.05,4.90,1.00,23.94,0.00,0,0,0.00,0.00,gateway,"),
-        ("JPY", "5,490,100,1999,5,490,100,2394,0,0,0,0,0,gateway,"),
-        ("KWD", "5,490,100,1.999,0.005,0.490,0.100,2.394,0.000,0,0,0.000,0.000,gateway,"),
+        ("USD", "5,490,100,19.99,0.05,4.90,1.00,23.94,0.00,0,0,0.00,0.00,gateway,,0,0,0,0,0.00,0.00,0.00,0.00"),
+        ("JPY", "5,490,100,1999,5,490,100,2394,0,0,0,0,0,gateway,,0,0,0,0,0,0,0,0"),
+        (
+            "KWD",
+            "5,490,100,1.999,0.005,0.490,0.100,2.394,0.000,0,0,0.000,0.000,gateway,,0,0,0,0,0.000,0.000,0.000,0.000",
+        ),
     ] {
         let mut body = order("TEE S/M", 1);
         body["currency"] = currency.into();

@@ -1,8 +1,15 @@
 //! The lists that contain an order, newest first: all orders, those of its customer or e-mail address, with its number,
-//! with one of its SKUs or metadata, and with its status; and, while a return is being restocked or refunded, what is in progress.
+//! with one of its SKUs or metadata, and with its status; the unpaid ones; and, while a return is being restocked or
+//! refunded, what is in progress.
+//!
+//! The orders to ship have no list, because every order would pay for its row. They are nearly all of those with one of
+//! the statuses [`TO_SHIP_STATUSES`].
 
-use super::{State, Status};
-use crate::in_progress::{UNDER_WAY, UNDER_WAY_AS};
+use super::{Action, OrderState, PaymentTrack, ReturnKind, State, Status, StockTrack};
+use crate::{
+    in_progress::{UNDER_WAY, UNDER_WAY_AS},
+    stock::Leg,
+};
 use quorate_entity::{__private::RowBuffer, Row, newest_first};
 
 pub const ALL: &str = "all";
@@ -14,6 +21,11 @@ pub const SKU: &str = "sku";
 pub const EMAIL: &str = "email";
 /// Of `key=value`.
 pub const METADATA: &str = "metadata";
+/// The orders whose JSON has the `payment_status` `due`. A query of it needs `Feature::WorkLists`.
+pub const UNPAID: &str = "unpaid";
+
+/// The statuses that an order to ship can have.
+pub const TO_SHIP_STATUSES: [Status; 3] = [Status::Confirmed, Status::PartiallyFulfilled, Status::NeedsAttention];
 
 impl State {
     pub(super) fn write_rows(&self, buffer: &mut RowBuffer) {
@@ -32,14 +44,53 @@ impl State {
         rows.dedup();
         rows.extend(details.metadata.iter().map(|(key, value)| Row::new(METADATA, format!("{key}={value}"), order)));
         rows.extend(details.contact.email.iter().map(|email| Row::new(EMAIL, email.to_lowercase(), order)));
+        if self.is_unpaid() {
+            rows.push(Row::new(UNPAID, "", order));
+        }
         if self.is_taking_back() {
             rows.extend([Row::new(UNDER_WAY, "", order), Row::new(UNDER_WAY_AS, self.status.name(), order)]);
         }
+    }
+
+    /// True if the order has units that should leave now.
+    pub(crate) fn is_to_ship(&self) -> bool {
+        TO_SHIP_STATUSES.contains(&self.status) && OrderState::of(self).may_leave()
+    }
+
+    fn is_unpaid(&self) -> bool {
+        // These two conditions spare an order that is paid by card the conversion.
+        self.stock == StockTrack::Committed
+            && matches!(self.payment, PaymentTrack::Pending | PaymentTrack::Unknown)
+            && OrderState::of(self).account().due > 0
     }
 
     /// True if a return is in progress although the status does not show it.
     fn is_taking_back(&self) -> bool {
         let pending = self.is_restocking() || self.shipping.is_refunding();
         pending && self.status != Status::NeedsAttention
+    }
+}
+
+impl OrderState {
+    fn may_leave(&self) -> bool {
+        let takes_shipment =
+            self.dispute_attention().is_none() && Action::Fulfill.allowed_in().contains(&self.goods_status());
+        takes_shipment && (self.has_money_left() || self.has_only_free_units() || self.is_refund_acknowledged())
+    }
+
+    /// True unless all money is waived, has gone back, or is about to.
+    fn has_money_left(&self) -> bool {
+        self.account().due + self.refundable() > 0
+    }
+
+    fn has_only_free_units(&self) -> bool {
+        let left = self.reservations.iter().zip(self.left_to_fulfill());
+        let left: Vec<_> = left.map(|(leg, quantity)| Leg { sku: leg.sku.clone(), quantity }).collect();
+        self.value_of(&left, ReturnKind::Cancellation, false).is_ok_and(|(_, value)| value == 0)
+    }
+
+    /// A refund at the gateway that takes the last money holds the order. If it is not held, staff have released it.
+    fn is_refund_acknowledged(&self) -> bool {
+        self.shipping.returns.iter().rfind(|back| back.amount > 0).is_some_and(|back| back.is_outside())
     }
 }
