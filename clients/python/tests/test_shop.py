@@ -75,6 +75,25 @@ async def test_a_cart_becomes_an_order_that_is_paid_by_invoice(app):
     assert (order["status"], order["refunded"]["amount"]) == ("returned", 1100)
 
 
+async def test_an_invoice_is_credited_and_corrected_and_leaves_the_work_lists(app):
+    async def listed(**filters):
+        return len((await app.orders.list(customer_id="erin", **filters))["data"])
+
+    def account(order):
+        return [order[f"amount_{name}"]["amount"] for name in ("paid", "credited", "due", "lost", "owed")]
+
+    items = [{"sku": "lesson", "quantity": 3, "unit_price": 2000, "stocked": False}]
+    order = await app.orders.place(customer_id="erin", currency="USD", payment="external", items=items, wait=30)
+    [mistake] = (await app.orders.record_payment(order["id"], amount=USD_20))["payments"]
+    order = await app.orders.credit(order["id"], amount={"amount": 500, "currency": "USD"}, reason="late")
+    assert (account(order), order["credits"][0]["reason"]) == ([2000, 500, 3500, 0, 0], "late")
+    assert account(await app.orders.undo_payment(order["id"], mistake["id"])) == [0, 500, 5500, 0, 0]
+    assert [await listed(payment_status="due"), await listed(to_ship=True), await listed(to_ship=False)] == [1, 1, 0]
+    order = await app.orders.cancel(order["id"], refund=USD_20, wait=30)
+    assert account(order) == [0, 2500, 3500, 0, 0]
+    assert [await listed(payment_status="due"), await listed(to_ship=True), await listed(to_ship=False)] == [1, 0, 1]
+
+
 async def test_orders_have_what_is_on_an_invoice(app):
     await app.inventory.put("bowl", on_hand=10)
     order = await app.orders.place(

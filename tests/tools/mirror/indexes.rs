@@ -82,16 +82,26 @@ async fn a_copy_of_an_earlier_release_gets_the_indexes_in_place() {
     // A copy that has the indexes gets new columns, too.
     postgres.sql(
         "DROP VIEW quorate.order_items; CREATE VIEW quorate.order_items AS SELECT id AS order_id FROM quorate.orders;
-         ALTER VIEW quorate.order_items OWNER TO shop",
+         ALTER VIEW quorate.order_items OWNER TO shop;
+         UPDATE quorate.\"order\" SET data = data - 'amount_paid' WHERE _customer_id = 'c7'",
     );
     let invoice = json!({"customer_id": "bo", "currency": "EUR", "payment": "external",
         "items": [{"sku": "song", "quantity": 1, "unit_price": 119, "stocked": false}],
         "adjustments": [{"type": "tax", "amount": 19, "included": true}]});
     assert!(node.post("/v1/orders", &invoice, &[("idempotency-key", "invoice")]).await.is_success());
-    once(&cluster, &postgres, &[]).await;
+    assert!(once(&cluster, &postgres, &[]).await.contains("once with --rebuild"));
     let terms = "SELECT payment, payment_status, amount_due, tax_included, stocked \
                  FROM quorate.orders JOIN quorate.order_items ON order_id = id WHERE customer_id = 'bo'";
     assert_eq!(postgres.sql(terms), "external|due|119|19|f");
+    let placed = postgres.sql("SELECT id FROM quorate.orders WHERE customer_id = 'bo'");
+    for (action, amount) in [("payments", 100), ("credits", 9)] {
+        let body = json!({"amount": {"amount": amount, "currency": "EUR"}});
+        assert!(node.post(&format!("/v1/orders/{placed}/{action}"), &body, &[]).await.is_success());
+    }
+    once(&cluster, &postgres, &[]).await;
+    let account = "SELECT amount_paid, amount_credited, amount_due, amount_lost, amount_owed \
+                   FROM quorate.orders WHERE customer_id = 'bo'";
+    assert_eq!(postgres.sql(account), "100|9|10|0|0");
 
     // An app's own type with one of these names may have any JSON.
     let odd = r#"'{"created_at": "2026-13-45T00:00Z", "captured": {"amount": "all"}}'"#;

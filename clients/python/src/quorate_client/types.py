@@ -87,9 +87,18 @@ class OrderRefund(TypedDict):
 class RecordedPayment(TypedDict):
     """Money that has arrived outside the gateway."""
 
+    id: str
     amount: Money
     created_at: str
     reference: NotRequired[str]
+
+
+class Credit(TypedDict):
+    """A part of an order's debt that staff have waived."""
+
+    amount: Money
+    created_at: str
+    reason: NotRequired[str]
 
 
 class Adjustment(TypedDict):
@@ -130,6 +139,10 @@ class Order(TypedDict):
     subtotal: Money
     adjustments: list[Adjustment]
     total: Money
+    amount_paid: Money
+    amount_credited: Money
+    amount_lost: Money
+    amount_owed: Money
     refunded: Money
     refundable: NotRequired[Money]
     would_refund: NotRequired[Money]
@@ -149,10 +162,10 @@ class Order(TypedDict):
     reason: NotRequired[Reason]
     attention: NotRequired[str]
     actions: NotRequired[list[str]]
-    amount_owed: NotRequired[Money]
     payment: NotRequired[str]
     amount_due: NotRequired[Money]
     payments: NotRequired[list[RecordedPayment]]
+    credits: NotRequired[list[Credit]]
     reservation: NotRequired[str]
     redacted_at: NotRequired[str]
     version: int

@@ -8,13 +8,16 @@ const AMOUNTS: [&str; 5] = ["amount_paid", "amount_credited", "refunded", "amoun
 
 /// The rules that an order obeys at all times: whether each holds, and its message.
 #[must_use]
-pub fn rules(order: &Value) -> [(bool, &'static str); 9] {
+pub fn rules(order: &Value) -> [(bool, &'static str); 10] {
     let is_money =
         |name: &&str| order[name]["amount"].as_u64().is_some() && order[name]["currency"] == order["total"]["currency"];
     let [paid, credited, refunded, lost, owed] = AMOUNTS.map(|name| units(&order[name]));
-    let [total, due] = ["total", "amount_due"].map(|name| units(&order[name]));
+    let [total, due, refundable] = ["total", "amount_due", "refundable"].map(|name| units(&order[name]));
     let is_external = order["payment"] == "external";
     let is_whole_charge = credited == 0 && due == 0 && (paid == total || paid == 0 && !is_sold(order));
+    // A cancellation with a chosen refund can leave a fee.
+    let keeps_nothing = is_abandoned(order) && entries(&order["cancellations"]).next().is_none();
+    let kept = (paid - refunded - lost).max(0);
     let recorded: i64 = entries(&order["payments"]).map(|payment| units(&payment["amount"])).sum();
     [
         (AMOUNTS.iter().all(is_money) && due >= 0, "an amount is missing, negative or in another currency"),
@@ -25,7 +28,8 @@ pub fn rules(order: &Value) -> [(bool, &'static str); 9] {
         (!is_sold(order) || refunded == succeeded_refunds(order), "the refunded amount is not the sum of the refunds"),
         (refunded + owed <= paid, "more is refunded and owed than was paid"),
         (lost <= paid, "more is lost than was paid"),
-        (!is_abandoned(order) || due == 0 && owed == 0 && paid <= refunded + lost, "an ended order has money left"),
+        (!is_sold(order) || kept == refundable + owed, "the kept money is not refundable or owed"),
+        (!keeps_nothing || due + owed + kept == 0, "an ended order has money left"),
     ]
 }
 
@@ -60,6 +64,7 @@ mod tests {
             "status": "partially_returned", "payment": "external", "payment_status": "due", "total": money(7500),
             "amount_paid": money(4000), "amount_credited": money(2500), "amount_due": money(1000), "refunded": money(0),
             "amount_lost": money(0), "amount_owed": money(0), "payments": [{"amount": money(4000)}],
+            "refundable": money(4000),
         })
     }
 
@@ -79,6 +84,8 @@ mod tests {
     #[test]
     fn each_wrong_amount_breaks_its_own_rule() {
         assert!(broken(&invoice()).is_empty() && broken(&charge()).is_empty());
+        let mut held = charge();
+        held["status"] = "needs_attention".into();
         for (mut order, member, value, expected) in [
             (invoice(), "amount_lost", Value::Null, "is missing"),
             (invoice(), "amount_owed", json!({"amount": 0, "currency": "USD"}), "another currency"),
@@ -88,7 +95,8 @@ mod tests {
             (invoice(), "status", json!("cancelled"), "has money left"),
             (charge(), "amount_credited", money(1), "exactly the total"),
             (charge(), "refunded", money(0), "sum of the refunds"),
-            (charge(), "amount_owed", money(5001), "refunded and owed"),
+            (invoice(), "refundable", money(7500), "not refundable or owed"),
+            (held, "amount_owed", money(5001), "refunded and owed"),
             (charge(), "amount_lost", money(7501), "more is lost"),
         ] {
             order[member] = value;

@@ -174,6 +174,7 @@ mod tests {
     fn with_account(mut order: Value, paid: i64, refunded: i64) -> Value {
         order["amount_paid"] = money(paid);
         order["refunded"] = money(refunded);
+        order["refundable"] = money(paid - refunded);
         order
     }
 

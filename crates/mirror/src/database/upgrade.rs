@@ -19,6 +19,8 @@ const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout TO '3s'";
 const RETRY_PAUSE: Duration = Duration::from_secs(60);
 /// The last column of each view that has gained columns.
 const LAST_COLUMNS: [(&str, &str); 2] = [("orders", "amount_owed"), ("order_items", "stocked")];
+/// Finds an order whose JSON lacks the account. The feed repeats an order only when it changes.
+const WITHOUT_ACCOUNT: &str = "SELECT FROM \"order\" WHERE data ? 'refunded' AND NOT data ? 'amount_paid' LIMIT 1";
 
 impl Database {
     pub async fn upgrade_if_due(&mut self, progress: &mut Progress<'_>) -> Result<(), Setback> {
@@ -42,7 +44,12 @@ impl Database {
     /// Ends the open transaction, unless it fails.
     async fn upgrade(&self, progress: &Progress<'_>) -> Result<(), Error> {
         let (client, names) = (self.client(), INDEXES.map(|(name, _)| name));
-        extend_views(client).await?;
+        if extend_views(client).await? && client.execute_typed(WITHOUT_ACCOUNT, &[]).await? > 0 {
+            progress.note(
+                "orders that an earlier release has published have no amount_paid yet; when all nodes are upgraded, \
+                 run the mirror once with --rebuild",
+            );
+        }
         let missing = "SELECT FROM unnest($1) AS name WHERE to_regclass(name) IS NULL";
         if self.connection.version < indexes::VERSION_MIN
             || client.execute_typed(missing, &[(&names.as_slice(), Type::TEXT_ARRAY)]).await? == 0
@@ -112,16 +119,19 @@ async fn add_columns(client: &Client) -> Result<(), Error> {
     Ok(())
 }
 
-async fn extend_views(client: &Client) -> Result<(), Error> {
+/// Returns true if a view has gained columns.
+async fn extend_views(client: &Client) -> Result<bool, Error> {
+    let mut is_extended = false;
     let present = "SELECT FROM pg_attribute WHERE attrelid = to_regclass($1) AND attname::text = $2";
     for (name, query) in VIEWS {
         let Some((_, column)) = LAST_COLUMNS.iter().find(|(view, _)| *view == name) else { continue };
         if client.execute_typed(present, &[(&name, Type::TEXT), (column, Type::TEXT)]).await? == 0 {
             client.batch_execute(LOCK_TIMEOUT).await?;
             replace_view(client, name, &indexes::view(query, has_columns(client).await?)).await?;
+            is_extended = true;
         }
     }
-    Ok(())
+    Ok(is_extended)
 }
 
 async fn replace_view(client: &Client, name: &str, query: &str) -> Result<(), Error> {

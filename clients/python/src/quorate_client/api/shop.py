@@ -92,6 +92,8 @@ class Orders:
         *,
         customer_id: str | None = None,
         status: str | Sequence[str] | None = None,
+        payment_status: Literal["due"] | None = None,
+        to_ship: bool | None = None,
         number: str | None = None,
         sku: str | None = None,
         email: str | None = None,
@@ -101,10 +103,15 @@ class Orders:
         limit: int = 20,
         starting_after: str | None = None,
     ) -> Page[Order]:
-        """Newest first. `metadata` is a name and its value."""
+        """Newest first. `metadata` is a name and its value.
+
+        `payment_status="due"` lists the unpaid orders, and `to_ship=True` those with units that should leave now.
+        """
         params = {
             "customer_id": customer_id,
             "status": status if status is None or isinstance(status, str) else ",".join(status),
+            "payment_status": payment_status,
+            "to_ship": to_ship,
             "number": number,
             "sku": sku,
             "email": email,
@@ -129,14 +136,22 @@ class Orders:
         reason: str | None = None,
         restock: bool = True,
         strict: bool = False,
+        refund: Money | None = None,
         wait: float = 0.0,
         idempotency_key: str | None = None,
     ) -> Order:
         """Cancels and refunds units that are not shipped: `items`, or all of them. `restock=False` writes them off.
 
+        `refund` replaces the computed amount, and may be 0.
         Pass `strict=True`. Without it, the call resolves an order that needs attention, and may not cancel it.
         """
-        body = {"items": items, "reason": reason, "restock": None if restock else False, "strict": strict or None}
+        body = {
+            "items": items,
+            "reason": reason,
+            "restock": None if restock else False,
+            "strict": strict or None,
+            "refund": refund,
+        }
         return await self._change(order_id, "cancel", body, idempotency_key, wait)
 
     async def resolve(
@@ -150,6 +165,18 @@ class Orders:
     ) -> Order:
         """Records money that has arrived for an order with `payment="external"`."""
         return await self._change(order_id, "payments", {"amount": amount, "reference": reference}, idempotency_key)
+
+    async def undo_payment(self, order_id: str, payment_id: str, *, idempotency_key: str | None = None) -> Order:
+        """Undoes one of the order's `payments` that was recorded by mistake."""
+        path = f"/v1/orders/{quote(order_id, safe='')}/payments/{quote(payment_id, safe='')}"
+        response = await self._caller.send("DELETE", path, headers=conditions(idempotency_key, None))
+        return cast(Order, response.json())
+
+    async def credit(
+        self, order_id: str, *, amount: Money, reason: str | None = None, idempotency_key: str | None = None
+    ) -> Order:
+        """Lowers what is due for an order with `payment="external"`."""
+        return await self._change(order_id, "credits", {"amount": amount, "reason": reason}, idempotency_key)
 
     async def fulfill(
         self,
