@@ -144,8 +144,15 @@ async fn invoices_payments_and_webhooks_are_logged_but_not_the_orders_of_a_store
     let invoice =
         json!({"customer_id": "ada", "currency": "USD", "payment": "external", "items": order("mug", 1)["items"]});
     let invoice = change(&shop, "POST /v1/orders", &web, &invoice).await.is(201);
-    change(&shop, &format!("POST /v1/orders/{}/payments", invoice.text("id")), &staff, &usd(999)).await.is(200);
+    let invoice = format!("/v1/orders/{}", invoice.text("id"));
+    let paid = change(&shop, &format!("POST {invoice}/payments"), &staff, &usd(999)).await.is(200);
     log.has(&["/payments", "amount=999 currency=\"USD\" amount_due=1000"]);
+    let credit = json!({"amount": usd(300)["amount"], "reason": "late"});
+    change(&shop, &format!("POST {invoice}/credits"), &staff, &credit).await.is(200);
+    log.has(&["/credits", "amount=300 currency=\"USD\" amount_due=700"]);
+    let recorded = paid.body["payments"][0]["id"].as_str().expect("an id");
+    ask(&shop, "DELETE", &format!("{invoice}/payments/{recorded}"), &staff).await.is(200);
+    log.has(&["method=DELETE", "amount=999 currency=\"USD\" amount_due=1699"]);
 
     let held = json!({"amount": usd(700)["amount"], "payment_method": "pm_card_ok", "capture": false});
     let payment = change(&shop, "POST /v1/payments", &staff, &held).await.is(201);
