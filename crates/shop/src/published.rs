@@ -61,6 +61,9 @@ impl Published for Stock {
             stock::Event::ReservedTentatively { owner, quantity } => {
                 parts(&stock::Event::Reserved { owner: owner.clone(), quantity: *quantity })
             }
+            stock::Event::BackorderedTentatively { owner, quantity, done } => {
+                parts(&stock::Event::Backordered { owner: owner.clone(), quantity: *quantity, done: *done })
+            }
             event => parts(event),
         }
     }

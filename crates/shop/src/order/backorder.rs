@@ -1,15 +1,14 @@
 //! Orders that may wait for stock: `pending → backordered → reserved`.
 //!
 //! ```text
-//! order ─▶ stock(a): held ─▶ stock(b): none left ─▶ order: backordered
-//!                              │ stock comes in
-//!                              └─▶ order ─▶ stock(c) ─▶ … ─▶ order: reserved
+//! order ─▶ batch ─▶ stock(a): held, stock(b): queued, stock(c): queued ─▶ order: backordered
+//!                                        └─ stock comes in ─┴─▶ order: reserved, after the last one
 //! ```
 //!
 //! A leg can wait for weeks. The order keeps the legs that it already holds until all are held, or until it is
-//! cancelled. Nothing can deadlock: an order holds only SKUs that sort before the one it waits for.
+//! cancelled. An order of format 5, or with a chain, waits for one leg at a time, and then asks for the later ones.
 //!
-//! Effects arrive in any order: the message that a leg is served can arrive before the message that it
+//! Effects arrive in any order: the message that such a leg is served can arrive before the message that it
 //! waits. A message about a leg that is already held is late and changes nothing.
 
 use super::{
@@ -17,7 +16,10 @@ use super::{
 };
 use crate::{
     Reservation, payment, reservation,
-    stock::{self, Owner, batch::Work},
+    stock::{
+        self, Owner,
+        batch::{Basket, Work},
+    },
 };
 use quorate_entity::Effect;
 
@@ -26,7 +28,33 @@ const DUE_TIMER: &str = "reservation";
 pub(super) const NOT_HELD: &str = "reservation-not-held";
 
 impl Saga<'_> {
-    /// Requests the legs after the first `done`.
+    pub(super) fn reserve_all(&mut self) {
+        let Some(details) = self.details() else { return };
+        let route = self.state.route_from(self.context.id, 0);
+        let may_wait = details.backorder;
+        let request = match &self.state.books().terms.reservation {
+            Some(id) => Effect::tell::<Reservation>(id, &reservation::Command::HandOverAll { route, may_wait }),
+            None if route.legs.is_empty() => return self.stock_reserved(),
+            None => Work::ReserveAll(Basket { route, may_wait, cart: None }).begin(),
+        };
+        self.effect(request);
+    }
+
+    /// The stocks serve the order only after its `Keep`, so no leg is served before this message.
+    pub(super) fn lines_queued(&mut self, legs: &[u16]) {
+        let sku_of = |leg: &u16| Some(self.state.stocked().get(usize::from(*leg))?.sku.clone());
+        let skus: Vec<_> = legs.iter().filter_map(sku_of).collect();
+        let (StockTrack::Reserving, Some(done), Some(sku)) = (self.state.stock, legs.first(), skus.first()) else {
+            return;
+        };
+        self.emit(Fact::StockBackordered { done: *done, sku: sku.clone() });
+        self.emit(Fact::LinesQueued { skus });
+        if self.state.ending.is_none() {
+            self.tell_stocks(&stock::Command::Keep(Owner::order(self.context.id)));
+        }
+    }
+
+    /// Requests the legs after the first `done`, up to the first one that waits.
     pub(super) fn reserve_from(&mut self, done: u16) {
         let Some(details) = self.details() else { return };
         let state = &self.state;
@@ -37,7 +65,7 @@ impl Saga<'_> {
                 Effect::tell::<Reservation>(id, &reservation::Command::HandOver { route, may_wait })
             }
             (_, None) => return self.stock_reserved(),
-            _ if state.is_batched() => Work::Reserve { route, may_wait, cart: None }.begin(),
+            _ if state.is_batched() => Work::Reserve(Basket { route, may_wait, cart: None }).begin(),
             (_, Some(first)) => stock::tell(&first.sku, &stock::Command::Reserve { route, may_wait }),
         };
         self.effect(request);
@@ -129,9 +157,23 @@ impl OrderState {
         }
     }
 
+    pub(super) fn lines_wait(&mut self, skus: &[String]) {
+        for leg in &mut self.reservations {
+            let waits = skus.binary_search(&leg.sku).is_ok();
+            leg.status = if waits { ReservationStatus::Backordered } else { ReservationStatus::Held };
+        }
+    }
+
     pub(super) fn leg_served(&mut self, done: usize, now_ms: u64) {
-        self.mark_held(done + 1);
-        if done + 1 >= self.stocked().len() {
+        for (at, leg) in self.reservations.iter_mut().enumerate().take(done + 1) {
+            if at == done || leg.status != ReservationStatus::Backordered {
+                leg.status = ReservationStatus::Held;
+            }
+        }
+        let has_leg = |status| self.stocked().iter().any(|leg| leg.status == status);
+        if has_leg(ReservationStatus::Backordered) {
+            self.stock = StockTrack::Waiting;
+        } else if !has_leg(ReservationStatus::Requested) {
             self.reserved(now_ms);
         } else if self.ending.is_some() {
             // The order is being unwound: the legs that it holds are returned.

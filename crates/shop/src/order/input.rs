@@ -18,7 +18,7 @@ pub(crate) enum Input {
 
 /// A client's request. An empty list of items means all that are left.
 pub(crate) enum Request {
-    Place { order: Box<NewOrder>, extras: Option<Box<Extras>>, terms: Option<Box<Terms>> },
+    Place { order: Box<NewOrder>, extras: Option<Box<Extras>>, terms: Option<Box<Terms>>, queues_all: bool },
     Update(Box<Update>),
     Cancel(Cancellation),
     Fulfill { items: Vec<Leg>, tracking: Option<String> },
@@ -46,6 +46,9 @@ pub(crate) struct Cancellation {
 /// A message from a stock, a reservation, the payment or a timer. [`super::Command`] describes the fields.
 pub(crate) enum Notice {
     Stock(Answer),
+    LinesQueued {
+        legs: Vec<u16>,
+    },
     ReservationNotHeld {
         detail: String,
     },

@@ -220,6 +220,13 @@ pub enum Command {
         /// Replaces the computed refund. It may be 0.
         refund: Money,
     },
+    /// Like `PlaceOnTerms`, for an order that holds or queues every line.
+    PlaceAllLines(Box<NewOrder>, Box<Extras>, Box<Terms>),
+    /// From stock: these SKUs wait for new stock, and all others are held.
+    LinesQueued {
+        /// The positions of the waiting SKUs among the order's reservations, in ascending order.
+        legs: Vec<u16>,
+    },
 }
 
 /// The choices of a return.
@@ -564,6 +571,11 @@ pub enum Fact {
         amount: Money,
         /// The part of it that was owed back to the customer, and does not become due again.
         credited: Money,
+    },
+    /// Follows `StockBackordered`: these SKUs wait for new stock, and all others are held.
+    LinesQueued {
+        /// The SKUs that wait, sorted.
+        skus: Vec<String>,
     },
 }
 

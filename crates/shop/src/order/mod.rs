@@ -28,7 +28,7 @@ pub(crate) mod additions;
 mod amounts;
 pub(crate) mod attention;
 mod backorder;
-mod batching;
+pub(crate) mod batching;
 pub(crate) mod body;
 pub(crate) mod books;
 mod cancel;

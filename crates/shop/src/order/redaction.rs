@@ -174,6 +174,7 @@ impl Fact {
             | Self::CompensationResumed
             | Self::Ended
             | Self::StockBackordered { .. }
+            | Self::LinesQueued { .. }
             | Self::BackorderServed { .. }
             | Self::ReturnRestocked { .. }
             | Self::ReturnRefunded { .. }

@@ -66,7 +66,15 @@ impl Saga<'_> {
 
     fn serve(&mut self, request: Request) -> Result<(), Rejection> {
         match request {
-            Request::Place { order, extras, terms } => self.place(*order, extras.map(|extras| *extras), terms),
+            Request::Place { order, extras, terms, queues_all } => {
+                self.place(*order, extras.map(|extras| *extras), terms)?;
+                if queues_all {
+                    self.reserve_all()
+                } else {
+                    self.reserve_from(0)
+                }
+                Ok(())
+            }
             Request::Update(update) => self.update(*update),
             Request::Cancel(cancellation) => self.guard_last_money(|saga| saga.cancel(cancellation)),
             Request::Fulfill { items, tracking } => self.fulfill(items, tracking),
@@ -86,6 +94,7 @@ impl Saga<'_> {
     fn take_notice(&mut self, notice: Notice) {
         match notice {
             Notice::Stock(answer) => self.stock_answered(answer),
+            Notice::LinesQueued { legs } => self.lines_queued(&legs),
             Notice::ReservationNotHeld { detail } => self.reservation_not_held(detail),
             Notice::ReturnRestocked { return_id } => self.return_restocked(return_id),
             Notice::KeepStock => self.keep_stock(),
@@ -139,7 +148,6 @@ impl Saga<'_> {
             (Some(extras), None) => Fact::PlacedWith(details, Arc::new(extras)),
             (Some(extras), Some(terms)) => Fact::PlacedOnTerms(details, Arc::new(extras), terms),
         });
-        self.reserve_from(0);
         Ok(())
     }
 

@@ -89,7 +89,7 @@ pub enum StockTrack {
     Undoing,
     /// No stock is held or committed.
     Clear,
-    /// A leg waits for new stock. The legs before it are held.
+    /// At least one leg waits for new stock.
     Waiting,
 }
 
@@ -215,6 +215,7 @@ impl OrderState {
             }
             Fact::Ended => self.status = self.ending.as_ref().map_or(Status::Cancelled, |e| e.status),
             Fact::StockBackordered { done, .. } => self.leg_waits(usize::from(*done)),
+            Fact::LinesQueued { skus } => self.lines_wait(skus),
             Fact::BackorderServed { done, .. } => self.leg_served(usize::from(*done), event.at_ms),
             Fact::Fulfilled { items, tracking } => self.fulfilled(items, tracking.as_deref(), event.at_ms),
             Fact::Returned(given) => self.give_back(ReturnKind::Return, given, event.at_ms),

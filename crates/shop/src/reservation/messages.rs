@@ -40,6 +40,15 @@ pub enum Command {
         /// The order may wait for stock.
         may_wait: bool,
     },
+    /// Like `HoldAtOnce`, but no other owner is refused because of a reservation that fails. Needs format 6.
+    HoldAll(NewReservation),
+    /// Like `HandOver`, for an order that holds or queues every line. Needs format 6.
+    HandOverAll {
+        /// The order and all its legs.
+        route: Route,
+        /// The order may wait for stock.
+        may_wait: bool,
+    },
 }
 
 /// An event of a reservation: a fact and its time.

@@ -5,7 +5,7 @@
 //!             └──────────┴─▶ rejected: granted legs are released
 //! ```
 //!
-//! It runs the same chains over the same stocks as an order ([`crate::stock`]). It keeps its deadline
+//! It asks the same stocks in the same ways as an order ([`crate::stock`]). It keeps its deadline
 //! itself, with a durable timer; the stocks have no deadline for it. So one place decides whether a
 //! commit came in time. Once it has accepted a commit, every stock still holds its leg, none can refuse, and the
 //! reservation needs no answer. And an extension costs one command, however many SKUs there are.
@@ -28,7 +28,7 @@ use crate::{
     order::{self, Order},
     stock::{
         self, Answer, Owner, Route,
-        batch::{CHAIN_LEGS_MAX, Cart, Work},
+        batch::{Basket, CHAIN_LEGS_MAX, Cart, Way, Work},
     },
 };
 use quorate_entity::{Codec, Context, Decision, Draft, Effect, Entity, Row};
@@ -59,8 +59,10 @@ impl Entity for Reservation {
 
     fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Self> {
         let mut decider = ReservationDecider { draft: Draft::new(state), context };
-        let from_client =
-            !matches!(command, Command::Due | Command::Stock(_) | Command::Delete | Command::HandOver { .. });
+        let from_client = !matches!(
+            command,
+            Command::Due | Command::Stock(_) | Command::Delete | Command::HandOver { .. } | Command::HandOverAll { .. }
+        );
         match decider.handle(command) {
             Err(rejection) => Decision::Reject(rejection),
             Ok(()) if from_client => decider.draft.accept_with(|after| Reply::Reservation(Box::new(after.clone()))),
@@ -89,9 +91,11 @@ struct ReservationDecider<'a> {
 impl ReservationDecider<'_> {
     fn handle(&mut self, command: Command) -> Result<(), Rejection> {
         match command {
-            Command::Hold(wanted) => self.hold(wanted, false)?,
-            Command::HoldAtOnce(wanted) => self.hold(wanted, true)?,
-            Command::HandOver { route, may_wait } => self.hand_over(route, may_wait),
+            Command::Hold(wanted) => self.hold(wanted, Way::Chain)?,
+            Command::HoldAtOnce(wanted) => self.hold(wanted, Way::UpToFirstWait)?,
+            Command::HoldAll(wanted) => self.hold(wanted, Way::AllLegs)?,
+            Command::HandOver { route, may_wait } => self.hand_over(route, may_wait, Work::Reserve),
+            Command::HandOverAll { route, may_wait } => self.hand_over(route, may_wait, Work::ReserveAll),
             _ if !self.draft.state.exists() => return Err(Rejection::NotFound),
             Command::Commit => self.commit()?,
             Command::Release => self.release()?,
@@ -103,7 +107,7 @@ impl ReservationDecider<'_> {
         Ok(())
     }
 
-    fn hold(&mut self, wanted: NewReservation, is_batched: bool) -> Result<(), Rejection> {
+    fn hold(&mut self, wanted: NewReservation, way: Way) -> Result<(), Rejection> {
         if self.draft.state.exists() {
             return Err(Rejection::AlreadyExists);
         }
@@ -114,15 +118,19 @@ impl ReservationDecider<'_> {
         let items = wanted.into_legs().map_err(|detail| Rejection::Invalid { detail })?;
         self.emit(Fact::Requested { items, ttl_ms });
         let Some((sku, route)) = self.draft.state.route(self.context.id) else { return Ok(()) };
-        if is_batched || route.legs.len() > CHAIN_LEGS_MAX {
-            self.draft.effect(Work::Reserve { route, may_wait: false, cart: None }.begin());
-        } else {
-            self.tell_stock(sku, &stock::Command::Reserve { route, may_wait: false });
+        let is_short = route.legs.len() <= CHAIN_LEGS_MAX;
+        let basket = Basket { route, may_wait: false, cart: None };
+        match way {
+            Way::Chain if is_short => {
+                self.tell_stock(sku, &stock::Command::Reserve { route: basket.route, may_wait: false });
+            }
+            Way::Chain | Way::UpToFirstWait => self.draft.effect(Work::Reserve(basket).begin()),
+            Way::AllLegs => self.draft.effect(Work::ReserveAll(basket).begin()),
         }
         Ok(())
     }
 
-    fn hand_over(&mut self, route: Route, may_wait: bool) {
+    fn hand_over(&mut self, route: Route, may_wait: bool, work: fn(Basket) -> Work) {
         let id = self.context.id.to_owned();
         let order_id = route.owner.id().to_owned();
         let status = self.draft.state.status_at(self.context.now_ms);
@@ -137,7 +145,7 @@ impl ReservationDecider<'_> {
         self.emit(Fact::HandedOver { order_id });
         self.draft.effect(Effect::cancel_schedule(DUE_TIMER));
         let cart = Cart { id, skus: self.draft.state.items.iter().map(|leg| leg.sku.clone()).collect() };
-        self.draft.effect(Work::Reserve { route, may_wait, cart: Some(cart) }.begin());
+        self.draft.effect(work(Basket { route, may_wait, cart: Some(cart) }).begin());
     }
 
     fn commit(&mut self) -> Result<(), Rejection> {

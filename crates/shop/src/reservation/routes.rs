@@ -9,7 +9,7 @@ use crate::{
     order::Refusal,
     problem::invalid,
     reservation::{self, Command, ExtendReservation, MakeReservation, Refused, Rejection, Reply, Status},
-    stock::{self, Owner},
+    stock::{self, Owner, batch::Way},
 };
 use axum::{
     extract::Path,
@@ -57,10 +57,12 @@ pub fn routes() -> Routes {
 )]
 pub async fn make(reservation: Form<MakeReservation>) -> Result<Response, Problem> {
     let mut change = reservation.check(MakeReservation::validate)?;
-    if let Command::Hold(wanted) = &change.value
-        && stock::batch::is_used(&change.api.cluster, wanted.items.len(), false)?
-    {
-        change.value = Command::HoldAtOnce(wanted.clone());
+    if let Command::Hold(wanted) = change.value {
+        change.value = match Way::choose(&change.api.cluster, wanted.items.len(), false)? {
+            Way::Chain => Command::Hold(wanted),
+            Way::UpToFirstWait => Command::HoldAtOnce(wanted),
+            Way::AllLegs => Command::HoldAll(wanted),
+        };
     }
     // The key determines the reservation's id, so a retry reaches the same reservation through any node.
     let id = match &change.conditions.key {

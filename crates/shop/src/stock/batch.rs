@@ -1,47 +1,70 @@
-//! A batch asks many stocks at once, counts their answers, and gives its owner the one answer that a chain would give.
-//! It then deletes itself. The owner cannot count: each of its decisions costs time for all of its lines.
+//! A batch asks many stocks at once, counts their answers, and gives its owner one answer. It then deletes itself. The
+//! owner cannot count: each of its decisions costs time for all of its lines.
 //!
 //! ```text
-//! take over a cart ─▶ try all legs ─▶ none is missed ─▶ owner: reserved
-//!                        ▲    └─▶ keep the legs before the first miss, and release those after it
-//!                        └─ held ── claim the missed leg ── refused, or waits ─▶ owner
+//! take over a cart ─▶ try all legs ─▶ none is missed ─▶ owner: reserved, or queued
+//!                        ▲    └─▶ release the legs after the first miss
+//!                        └─ held or queued ── claim the missed leg ── refused ─▶ owner
 //! ```
 //!
-//! Only a claim is refused or waits, and its owner then holds exactly the SKUs before it, as in a chain. The units of a
-//! try are tentative until they are kept or committed, and a stock refuses nobody because of tentative units. So batches
-//! and chains compete as chains do among themselves.
+//! All units and places in queues are tentative until the owner keeps or commits them. A stock neither refuses nor queues
+//! anybody because of tentative ones: a try misses, and a claim is put off. So a basket that fails makes nobody else fail,
+//! and a backorder waits only for orders that had all their legs before it. A claim's owner has only SKUs that sort before
+//! the claimed one, so claims never wait in a circle.
 
 use super::{
     Answer, Leg, Owner, Restock, Route, Undo,
-    steps::{Request, Step},
+    steps::{Request, Step, Wanted},
     tell,
 };
 use crate::{
     order::{self, Order},
+    tail::Tail,
     webhooks::delivery::Never,
 };
 use quorate_entity::{Codec, Context, Decision, Draft, Effect, Entity};
 use quorate_http::problem::{Code, Problem};
-use quorate_runtime::Cluster;
+use quorate_runtime::{__private::Feature, Cluster};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
-/// A chain over fewer legs is cheaper than a batch, and nearly as fast.
+/// A chain gives back fewer legs more cheaply than a batch, and nearly as fast.
 pub const LEGS_MIN: usize = 4;
 /// Maximum number of legs in a chain. Each link carries all later legs.
 pub const CHAIN_LEGS_MAX: usize = 100;
 /// The pause before a further try. A timer of this length also begins a new count for `shard.chain_max`.
 pub(super) const PAUSE_MS: u64 = 120;
+/// After a claim of one of these first legs, the next try needs no pause, because the chain of tells is still short.
+const LEGS_WITHOUT_PAUSE: usize = 16;
 
 /// The entity. Its id is that of its owner, a colon, and the name of its work.
 pub struct Batch;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Work {
-    Reserve { route: Route, may_wait: bool, cart: Option<Cart> },
+    /// The way of format 5: it keeps the legs before a miss, and ends at the first leg that waits.
+    Reserve(Basket),
     Undo(Undo),
     Restock(Restock),
     UndoCleared(Undo),
+    ReserveAll(Basket),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Basket {
+    pub route: Route,
+    pub may_wait: bool,
+    pub cart: Option<Cart>,
+}
+
+/// The way in which a new order or reservation asks its stocks.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Way {
+    Chain,
+    /// [`Work::Reserve`], during a rolling upgrade.
+    UpToFirstWait,
+    /// [`Work::ReserveAll`]
+    AllLegs,
 }
 
 /// A reservation whose units an order takes over.
@@ -58,6 +81,9 @@ pub struct State {
     /// Number of stocks that have not answered in this phase.
     awaited: usize,
     first_missed: Option<usize>,
+    /// The legs that have a place in a queue. Must stay the last field.
+    #[serde(default)]
+    queued: Tail<Vec<u16>>,
 }
 
 /// The numbers are indexes of legs.
@@ -82,6 +108,8 @@ pub enum Command {
     Stopped(Answer),
     /// From the timer.
     TryFrom(usize),
+    /// From a stock: this leg has a place in its queue.
+    Queued(u16),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,26 +117,38 @@ pub enum Event {
     Began(Arc<Work>),
     Asked { phase: Phase, stocks: usize },
     Answered { missed: Option<usize> },
+    Queued(u16),
 }
 
-/// True if a new order or reservation with so many lines uses batches. An error if it has to, and cannot.
-pub fn is_used(cluster: &Cluster, lines: usize, has_cart: bool) -> Result<bool, Problem> {
-    if lines <= CHAIN_LEGS_MAX && !has_cart {
-        return Ok(lines >= LEGS_MIN && cluster.has_entity::<Batch>());
+impl Way {
+    /// The way for so many lines. An error if they need a batch, and the program has none.
+    pub fn choose(cluster: &Cluster, lines: usize, has_cart: bool) -> Result<Self, Problem> {
+        let needs_batch = lines > CHAIN_LEGS_MAX || has_cart;
+        if lines == 1 && !needs_batch {
+            return Ok(Self::Chain);
+        }
+        if !cluster.has_entity::<Batch>() {
+            let detail =
+                format!("`reservation` and more than {CHAIN_LEGS_MAX} lines need the whole app: add `Shop::new()`");
+            return if needs_batch { Err(Problem::new(Code::ValidationFailed, detail)) } else { Ok(Self::Chain) };
+        }
+        Ok(if cluster.supports(Feature::QueuedBaskets) {
+            Self::AllLegs
+        } else if needs_batch || lines >= LEGS_MIN {
+            Self::UpToFirstWait
+        } else {
+            Self::Chain
+        })
     }
-    if !cluster.has_entity::<Batch>() {
-        let detail =
-            format!("`reservation` and more than {CHAIN_LEGS_MAX} lines need the whole app: add `Shop::new()`");
-        return Err(Problem::new(Code::ValidationFailed, detail));
-    }
-    Ok(true)
 }
 
 impl Work {
     /// Starts the batch for this work.
     pub fn begin(self) -> Effect {
         let id = match &self {
-            Self::Reserve { route, .. } => format!("{}:reserve-{}", route.owner.id(), route.done),
+            Self::Reserve(Basket { route, .. }) | Self::ReserveAll(Basket { route, .. }) => {
+                format!("{}:reserve-{}", route.owner.id(), route.done)
+            }
             Self::Undo(undo) | Self::UndoCleared(undo) => format!("{}:undo", undo.owner.id()),
             Self::Restock(Restock { order_id, return_id, .. }) => {
                 format!("{order_id}:restock-{}", return_id.rsplit('_').next().unwrap_or_default())
@@ -117,12 +157,26 @@ impl Work {
         Effect::tell::<Batch>(id, &Command::Begin(self))
     }
 
+    fn basket(&self) -> Option<&Basket> {
+        match self {
+            Self::Reserve(basket) | Self::ReserveAll(basket) => Some(basket),
+            Self::Undo(_) | Self::Restock(_) | Self::UndoCleared(_) => None,
+        }
+    }
+
     fn owner(&self) -> Owner {
         match self {
-            Self::Reserve { route, .. } => route.owner.clone(),
+            Self::Reserve(Basket { route, .. }) | Self::ReserveAll(Basket { route, .. }) => route.owner.clone(),
             Self::Undo(undo) | Self::UndoCleared(undo) => undo.owner.clone(),
             Self::Restock(restock) => Owner::order(&restock.order_id),
         }
+    }
+}
+
+impl Basket {
+    fn wanted(&self, at: usize) -> Wanted {
+        let leg = u16::try_from(at).expect("an owner has at most 1,500 legs");
+        Wanted { leg, quantity: self.route.legs[at].quantity, may_wait: self.may_wait }
     }
 }
 
@@ -151,7 +205,8 @@ impl Entity for Batch {
         let mut decider = Decider { draft: Draft::new(state), work: &work, context };
         match command {
             Command::Begin(_) => decider.begin(),
-            Command::Answered { missed } => decider.answered(missed),
+            Command::Answered { missed } => decider.answered(Event::Answered { missed }),
+            Command::Queued(leg) => decider.answered(Event::Queued(leg)),
             Command::Stopped(answer) => decider.end(work.owner().tell(answer)),
             Command::TryFrom(first) => decider.try_legs(first),
         }
@@ -165,10 +220,17 @@ impl Entity for Batch {
                 state.phase = *phase;
                 state.awaited = *stocks;
                 state.first_missed = None;
+                if let Phase::ReleasingAfter(missed) = phase {
+                    state.queued.retain(|leg| usize::from(*leg) < *missed);
+                }
             }
             Event::Answered { missed } => {
                 state.awaited = state.awaited.saturating_sub(1);
                 state.first_missed = state.first_missed.into_iter().chain(*missed).min();
+            }
+            Event::Queued(leg) => {
+                state.awaited -= 1;
+                state.queued.push(*leg);
             }
         }
     }
@@ -184,8 +246,8 @@ impl Decider<'_> {
     fn begin(&mut self) {
         self.draft.emit(Event::Began(Arc::clone(self.work)));
         match &**self.work {
-            Work::Reserve { cart: None, .. } => self.try_legs(0),
-            Work::Reserve { cart: Some(cart), route, .. } => {
+            Work::Reserve(Basket { route, cart, .. }) | Work::ReserveAll(Basket { route, cart, .. }) => {
+                let Some(cart) = cart else { return self.try_legs(0) };
                 let wanted: BTreeMap<_, _> = route.legs.iter().map(|leg| (&leg.sku, leg.quantity)).collect();
                 let step = |sku| Step::TakeOver { cart: cart.id.clone(), quantity: *wanted.get(sku).unwrap_or(&0) };
                 self.ask(Phase::TakingOver, cart.skus.iter().map(|sku| (sku, step(sku))).collect());
@@ -208,10 +270,14 @@ impl Decider<'_> {
     }
 
     fn try_legs(&mut self, first: usize) {
-        let Work::Reserve { route, .. } = &**self.work else { return };
-        let legs = route.legs.iter().enumerate().skip(first);
-        let steps = legs.map(|(at, leg)| (&leg.sku, Step::Try { leg: at, quantity: leg.quantity }));
-        self.ask(Phase::TryingFrom(first), steps.collect());
+        let Some(basket) = self.work.basket() else { return };
+        let step = |at, leg: &Leg| match **self.work {
+            Work::ReserveAll(_) => Step::TryOrQueue(basket.wanted(at)),
+            _ => Step::Try { leg: at, quantity: leg.quantity },
+        };
+        let legs = basket.route.legs.iter().enumerate().skip(first);
+        let steps: Vec<_> = legs.map(|(at, leg)| (&leg.sku, step(at, leg))).collect();
+        self.ask(Phase::TryingFrom(first), steps);
     }
 
     fn ask(&mut self, phase: Phase, steps: Vec<(&String, Step)>) {
@@ -224,8 +290,8 @@ impl Decider<'_> {
         self.advance();
     }
 
-    fn answered(&mut self, missed: Option<usize>) {
-        self.draft.emit(Event::Answered { missed });
+    fn answered(&mut self, answer: Event) {
+        self.draft.emit(answer);
         self.advance();
     }
 
@@ -235,7 +301,8 @@ impl Decider<'_> {
             return;
         }
         match &**self.work {
-            Work::Reserve { route, may_wait, .. } => self.advance_reservation(route, *may_wait),
+            Work::ReserveAll(basket) => self.advance_all_legs(basket),
+            Work::Reserve(basket) => self.advance_up_to_first_wait(basket),
             Work::Undo(undo) | Work::UndoCleared(undo) => self.end(undo.owner.tell(Answer::Undone)),
             Work::Restock(Restock { order_id, return_id, .. }) => {
                 let restocked = order::Command::ReturnRestocked { return_id: return_id.clone() };
@@ -244,30 +311,55 @@ impl Decider<'_> {
         }
     }
 
-    fn advance_reservation(&mut self, Route { owner, done, legs }: &Route, may_wait: bool) {
+    fn advance_all_legs(&mut self, basket: &Basket) {
+        let Route { owner, legs, .. } = &basket.route;
         match (self.draft.state.phase, self.draft.state.first_missed) {
             (Phase::TakingOver | Phase::GivingBack, _) => self.try_legs(0),
-            (Phase::TryingFrom(first), None) => {
+            (Phase::TryingFrom(_), None) if self.draft.state.queued.is_empty() => {
                 // An order usually commits at once. It keeps its units itself if its payment is slow.
                 if matches!(owner, Owner::Reservation(_)) {
-                    self.keep(&legs[first..]);
+                    self.keep(legs);
                 }
                 self.end(owner.tell(Answer::Reserved));
             }
-            (Phase::TryingFrom(first), Some(missed)) => {
-                self.keep(&legs[first..missed]);
+            (Phase::TryingFrom(_), None) => {
+                let mut legs = self.draft.state.queued.to_vec();
+                legs.sort_unstable();
+                self.end(Effect::tell::<Order>(owner.id(), &order::Command::LinesQueued { legs }));
+            }
+            (Phase::TryingFrom(_), Some(missed)) => {
                 let steps = legs[missed + 1..].iter().map(|leg| (&leg.sku, Step::Release));
                 self.ask(Phase::ReleasingAfter(missed), steps.collect());
             }
             (Phase::ReleasingAfter(missed), _) => {
-                let claim = Step::Claim { done: done + missed as u16, quantity: legs[missed].quantity, may_wait };
+                self.ask(Phase::Claiming(missed), vec![(&legs[missed].sku, Step::ClaimOrQueue(basket.wanted(missed)))]);
+            }
+            (Phase::Claiming(claimed), _) if claimed < LEGS_WITHOUT_PAUSE => self.try_legs(claimed + 1),
+            (Phase::Claiming(claimed), _) => self.try_after_pause(claimed + 1),
+        }
+    }
+
+    /// RELEASED-IS-FOREVER: an older node may go on with this work, and keeps only the legs of its last try.
+    fn advance_up_to_first_wait(&mut self, basket: &Basket) {
+        let Route { done, legs, .. } = &basket.route;
+        match (self.draft.state.phase, self.draft.state.first_missed) {
+            (Phase::TryingFrom(first), Some(missed)) => {
+                self.keep(&legs[first..missed]);
+                self.advance_all_legs(basket);
+            }
+            (Phase::ReleasingAfter(missed), _) => {
+                let Wanted { leg, quantity, may_wait } = basket.wanted(missed);
+                let claim = Step::Claim { done: done + leg, quantity, may_wait };
                 self.ask(Phase::Claiming(missed), vec![(&legs[missed].sku, claim)]);
             }
-            (Phase::Claiming(held), _) => {
-                let at_ms = self.context.now_ms + PAUSE_MS;
-                self.draft.effect(Effect::schedule::<Batch>("try", at_ms, &Command::TryFrom(held + 1)));
-            }
+            (Phase::Claiming(claimed), _) => self.try_after_pause(claimed + 1),
+            _ => self.advance_all_legs(basket),
         }
+    }
+
+    fn try_after_pause(&mut self, first: usize) {
+        let at_ms = self.context.now_ms + PAUSE_MS;
+        self.draft.effect(Effect::schedule::<Batch>("try", at_ms, &Command::TryFrom(first)));
     }
 
     fn keep(&mut self, legs: &[Leg]) {

@@ -296,7 +296,7 @@ pub enum Event {
     },
     /// The whole state. It replaces the events before it.
     Snapshot(Box<State>),
-    /// Like `Reserved`, for an owner that may still lack SKUs which sort before this one.
+    /// Like `Reserved`, for an owner that may still lack other SKUs.
     ReservedTentatively {
         /// The order or reservation that holds the units.
         owner: Owner,
@@ -314,6 +314,15 @@ pub enum Event {
         owner: Owner,
         /// Number of units in the shipment that was undone.
         quantity: u32,
+    },
+    /// Like `Backordered`, for an order that does not hold or wait for all of its SKUs yet. It is served only after `Kept`.
+    BackorderedTentatively {
+        /// The order that waits.
+        owner: Owner,
+        /// Number of units that it waits for.
+        quantity: u32,
+        /// Number of the order's SKUs that sort before this one.
+        done: u16,
     },
 }
 

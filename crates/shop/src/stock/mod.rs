@@ -1,13 +1,12 @@
 //! The stock of one SKU: its levels, its open reservations and its backorders.
 //!
-//! An owner (an order or a standalone reservation) reserves its SKUs with a *chain*, in which each SKU is
-//! one *leg*. It sends a command to the stock of its first SKU, sorted by name. Each stock that grants
+//! An owner is an order or a standalone reservation, and each of its SKUs is one *leg*. An owner with several SKUs
+//! uses a *batch*, which asks all stocks at once.
+//!
+//! An owner with one SKU uses a *chain*. So do those that a program places as entities, or that begin during a
+//! rolling upgrade. The owner sends a command to the stock of its first SKU, sorted by name. Each stock that grants
 //! its leg passes the rest on to the next stock, and the last one answers the owner. A stock that refuses
-//! answers the owner at once, and the owner then undoes the legs that were granted. A stock never waits
-//! for a chain, so nothing can deadlock. Because all owners take SKUs in the same order, two of them
-//! never refuse each other over the last units: the one that got the first contested SKU continues. A
-//! chain over n SKUs costs n + 1 replicated hops. An owner with many SKUs uses a *batch* instead, which asks
-//! all stocks at once and gives the same answers.
+//! answers the owner at once, and the owner then undoes the legs that were granted.
 //!
 //! ```text
 //!            ┌────────────▶ refused
@@ -125,7 +124,7 @@ impl Entity for Stock {
             Command::UndoCleared(undo) => legs::give_back_cleared(state, undo, context),
             Command::Snapshot { last_supply } => return snapshots::decide(state, last_supply, context),
             Command::Batched(request) => steps::decide(state, request, context),
-            Command::Keep(owner) => steps::keep(state, owner),
+            Command::Keep(owner) => steps::keep(state, owner, context),
             Command::Reshelve { owner, quantity } => shelf::reshelve(state, owner, quantity),
             Command::Serve => serve::go_on(state, context),
             Command::Restock(returned) => restock::restock(state, returned, context),

@@ -60,13 +60,21 @@ impl<'a> StockDraft<'a> {
         self.events.push(Event::ReservedTentatively { owner: owner.clone(), quantity });
     }
 
+    /// Puts an owner at the end of the queue, in place of the units that it holds. It may leave again at once.
+    pub fn queue_tentatively(&mut self, owner: &Owner, quantity: u32, done: u16) {
+        self.release(owner);
+        self.levels.backordered += u64::from(quantity);
+        self.events.push(Event::BackorderedTentatively { owner: owner.clone(), quantity, done });
+    }
+
     /// Serves the queue in order, as far as the free units suffice. Never skips an owner.
     pub fn serve(mut self, context: &Context<'_>) -> Self {
         let mut owners = Vec::new();
         let waiting = self.state.waiting.iter().filter(|waiting| self.gone.as_ref() != Some(&waiting.owner));
         for waiting in waiting {
             let quantity = u64::from(waiting.quantity);
-            if quantity > self.levels.free() || self.open >= RESERVATIONS_MAX {
+            if quantity > self.levels.free() || self.open >= RESERVATIONS_MAX || self.state.is_tentative(&waiting.owner)
+            {
                 break;
             }
             if owners.len() == SERVE_BATCH_MAX {

@@ -19,7 +19,7 @@ pub struct Shelf {
     unshipped: Option<u64>,
     /// The ids of the last parcels and cancellations, oldest first.
     recent: VecDeque<String>,
-    /// The tentative units of each owner, by its id. They are here because [`State`] can get no new field.
+    /// The units that each owner holds or waits for tentatively, by its id. They are here because [`State`] can get no new field.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) tentative: BTreeMap<String, u32>,
 }

@@ -147,12 +147,14 @@ impl State {
                 self.levels.restock(u64::from(*quantity));
                 self.shelf.add(owner, -i64::from(*quantity));
             }
-            Event::Backordered { owner, quantity, done } => {
-                self.levels.backordered += u64::from(*quantity);
-                self.waiting.push(Waiting { owner: owner.clone(), quantity: *quantity, done: *done });
+            Event::Backordered { owner, quantity, done } => self.enqueue(owner, *quantity, *done),
+            Event::BackorderedTentatively { owner, quantity, done } => {
+                self.enqueue(owner, *quantity, *done);
+                self.shelf.tentative.insert(owner.id().to_owned(), *quantity);
             }
             Event::Served { owners } => owners.iter().for_each(|owner| self.serve(owner)),
             Event::Withdrawn { owner } => {
+                self.shelf.tentative.remove(owner.id());
                 if let Some(waiting) = self.waiting.remove(owner) {
                     self.levels.backordered -= u64::from(waiting.quantity);
                 }
@@ -212,6 +214,15 @@ impl State {
         } else {
             Ok(())
         }
+    }
+
+    pub(super) fn is_tentative(&self, owner: &Owner) -> bool {
+        self.shelf.tentative.contains_key(owner.id())
+    }
+
+    fn enqueue(&mut self, owner: &Owner, quantity: u32, done: u16) {
+        self.levels.backordered += u64::from(quantity);
+        self.waiting.push(Waiting { owner: owner.clone(), quantity, done });
     }
 
     fn serve(&mut self, owner: &Owner) {

@@ -148,6 +148,7 @@ fn order_events() -> Vec<crate::order::Event> {
         Fact::ChargedBack { amount: money(500) },
         Fact::Credited { amount: money(500), reason: Some("late".into()) },
         Fact::PaymentUndone { payment_id: "rcp_1_1".into(), amount: money(500), credited: money(250) },
+        Fact::LinesQueued { skus: vec!["mug".into()] },
     ];
     facts.into_iter().map(|fact| crate::order::Event { at_ms: AT_MS, fact }).collect()
 }
@@ -252,6 +253,7 @@ fn stock_events() -> Vec<stock::Event> {
         ReservedTentatively { owner: order(), quantity: 2 },
         Kept { owner: order() },
         Reshelved { owner: order(), quantity: 2 },
+        BackorderedTentatively { owner: order(), quantity: 2, done: 1 },
     ]
 }
 
@@ -276,15 +278,16 @@ fn reservation_events() -> Vec<reservation::Event> {
 }
 
 fn batch_events() -> Vec<stock::batch::Event> {
-    use stock::batch::{Cart, Event, Phase::*, Work};
+    use stock::batch::{Basket, Cart, Event, Phase::*, Work};
     let owner = || Owner::order("ord_1");
     let legs = || vec![Leg { sku: "mug".into(), quantity: 2 }];
     let route = stock::Route { owner: owner(), done: 1, legs: legs() };
     let cart = Cart { id: "res_1".into(), skus: vec!["mug".into()] };
     let sold = stock::UndoLeg { sku: "mug".into(), quantity: 2, is_committed: true };
     let undo = stock::Undo { owner: owner(), legs: vec![sold] };
+    let basket = Basket { route, may_wait: true, cart: Some(cart) };
     let works = [
-        Work::Reserve { route, may_wait: true, cart: Some(cart) },
+        Work::Reserve(basket.clone()),
         Work::Undo(undo.clone()),
         Work::Restock(stock::Restock { order_id: "ord_1".into(), return_id: "ret_1".into(), legs: legs() }),
     ];
@@ -293,6 +296,7 @@ fn batch_events() -> Vec<stock::batch::Event> {
     events.extend(phases.map(|phase| Event::Asked { phase, stocks: 4 }));
     events.push(Event::Answered { missed: Some(2) });
     events.push(Event::Began(Arc::new(Work::UndoCleared(undo))));
+    events.extend([Event::Began(Arc::new(Work::ReserveAll(basket))), Event::Queued(2)]);
     events
 }
 

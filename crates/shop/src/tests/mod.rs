@@ -12,6 +12,7 @@ mod notices;
 mod outside;
 mod parcels;
 mod payments;
+mod queued_baskets;
 mod random_books;
 mod random_orders;
 mod random_payments;

@@ -8,13 +8,19 @@ use crate::order::{
 impl From<Command> for Input {
     fn from(command: Command) -> Self {
         match command {
-            Command::Place(order) => Self::Request(Request::Place { order, extras: None, terms: None }),
+            Command::Place(order) => {
+                Self::Request(Request::Place { order, extras: None, terms: None, queues_all: false })
+            }
             Command::PlaceWith(order, extras) => {
-                Self::Request(Request::Place { order, extras: Some(extras), terms: None })
+                Self::Request(Request::Place { order, extras: Some(extras), terms: None, queues_all: false })
             }
             Command::PlaceOnTerms(order, extras, terms) => {
-                Self::Request(Request::Place { order, extras: Some(extras), terms: Some(terms) })
+                Self::Request(Request::Place { order, extras: Some(extras), terms: Some(terms), queues_all: false })
             }
+            Command::PlaceAllLines(order, extras, terms) => {
+                Self::Request(Request::Place { order, extras: Some(extras), terms: Some(terms), queues_all: true })
+            }
+            Command::LinesQueued { legs } => Self::Notice(Notice::LinesQueued { legs }),
             Command::Cancel { reason } => {
                 Command::CancelWith { items: Vec::new(), reason, restock: true, strict: false }.into()
             }
