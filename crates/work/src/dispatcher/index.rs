@@ -2,7 +2,7 @@
 
 use super::{
     leasable::Leasable,
-    notes::Unsaved,
+    notes::{self, Unsaved},
     open_queue::{OpenQueue, Seen},
     window::Window,
 };
@@ -60,13 +60,27 @@ impl<E: Leasable> Index<E> {
     }
 
     /// Returns `true` if the next time to wake a task may have changed.
-    pub fn update(&mut self, id: &Arc<str>, seen: Seen) -> bool {
+    pub fn update(&mut self, shard: &OwnedShard, id: &Arc<str>, seen: Seen) -> bool {
         let next = self.due.lowest();
         self.due.set(id, seen.due);
         if let Some((name, queue)) = E::queue_of(id).and_then(|name| Some((name, self.queues.get_mut(name)?))) {
+            let is_returned = queue.is_returned(id, &seen);
             self.unsaved.extend(queue.update(name, id, seen).map(|note| (id.clone(), note)));
+            if is_returned {
+                self.refund(shard, id);
+            }
         }
         self.due.lowest() != next
+    }
+
+    /// A worker has returned this entity without working on it. Its lease does not count against the rate.
+    pub fn refund(&mut self, shard: &OwnedShard, id: &str) {
+        if let Some(name) = E::queue_of(id)
+            && let Some(queue) = self.queues.get_mut(name)
+            && let Some(note) = queue.refund(shard, name, id)
+        {
+            self.unsaved.insert(notes::rate_id(name), note);
+        }
     }
 
     /// Takes the tasks that are due.

@@ -58,6 +58,7 @@ impl Leasable for Task {
             lease: SeenLease::of(id, state),
             interruption: Interruption::of(state),
             queued_since_ms: state.queued_since_ms(),
+            attempt_ended_at_ms: state.later.last_attempt.as_ref().map(|attempt| attempt.ended_at_ms),
             due: state.due_at_ms(),
         }
     }

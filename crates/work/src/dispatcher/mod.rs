@@ -335,7 +335,7 @@ impl<E: Leasable> Dispatcher<E> {
     fn update_in(&self, index: &mut Index<E>, id: &Arc<str>) {
         match self.shard.look::<E, _>(id, |state| E::seen(id, state)) {
             Ok(seen) => {
-                if index.update(id, seen.unwrap_or_default()) {
+                if index.update(&self.shard, id, seen.unwrap_or_default()) {
                     self.due_changed.notify_one();
                 }
                 if !index.unsaved.is_empty() {

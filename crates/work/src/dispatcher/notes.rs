@@ -100,6 +100,12 @@ pub fn of_lease(shard: &OwnedShard, queue: &str, settings: &Settings) -> Option<
     Some(Note { queue: queue.to_owned(), expires_at_ms, subject: Subject::LastLease { at_ms } })
 }
 
+/// Replaces the note of a lease that was undone.
+pub fn of_refund(shard: &OwnedShard, queue: &str, settings: &Settings) -> Option<Note> {
+    let note = of_lease(shard, queue, settings)?;
+    Some(Note { subject: Subject::LastLease { at_ms: 0 }, ..note })
+}
+
 /// The stored notes of a queue, by id.
 pub fn read(shard: &OwnedShard, queue: &str) -> Result<BTreeMap<Arc<str>, Subject>, Unavailable> {
     let mut notes = BTreeMap::new();

@@ -87,6 +87,8 @@ pub struct Seen {
     pub lease: Option<SeenLease>,
     pub interruption: Option<Interruption>,
     pub queued_since_ms: Option<u64>,
+    /// The end of the last attempt that has counted.
+    pub attempt_ended_at_ms: Option<u64>,
     pub due: Option<u64>,
 }
 
@@ -221,6 +223,21 @@ impl OpenQueue {
         }
     }
 
+    /// True if the worker has returned the task since its last update, without an attempt.
+    pub fn is_returned(&self, id: &str, seen: &Seen) -> bool {
+        let has_no_attempt = |lease: &SeenLease| seen.attempt_ended_at_ms < Some(lease.updated_at_ms);
+        seen.queued_since_ms.is_some() && self.running.get(id).is_some_and(has_no_attempt)
+    }
+
+    /// Takes the lease of a returned task out of the rate. Returns the note that tells the next owner.
+    pub fn refund(&mut self, shard: &OwnedShard, name: &str, id: &str) -> Option<Note> {
+        if !self.rate.refund(id) {
+            return None;
+        }
+        self.changed.notify_one();
+        notes::of_refund(shard, name, &self.settings)
+    }
+
     /// Returns a note if the task has ended in the middle of an attempt.
     pub fn update(&mut self, name: &str, id: &Arc<str>, seen: Seen) -> Option<Note> {
         self.queued_from_ms = self.queued_from_ms.min(seen.queued_since_ms.unwrap_or(u64::MAX));
@@ -312,7 +329,9 @@ impl OpenQueue {
             self.leasing.insert(id.clone(), None);
             taken.push(id);
         }
-        self.rate.spend(taken.iter().filter(|id| !is_hook(id)).count());
+        if self.settings.rate_per_second.is_some() {
+            self.rate.spend(taken.iter().filter(|id| !is_hook(id)).cloned().collect());
+        }
         if taken.is_empty() && skipped < SKIP_STEP {
             return Ok(Taken::Nothing(freed_at));
         }

@@ -1,6 +1,6 @@
 //! [`Rate`]: the limit of leases per second.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 /// Limits the number of leases per second. It allows small bursts, so that batches stay possible at high rates.
@@ -8,6 +8,8 @@ use tokio::time::Instant;
 pub struct Rate {
     tokens: f64,
     at: Option<Instant>,
+    /// The tasks whose leases began last, together.
+    latest: Vec<Arc<str>>,
 }
 
 /// The longest burst, as a part of the leases of one second.
@@ -16,7 +18,7 @@ const BURST: f64 = 0.1;
 impl Rate {
     /// A rate that allowed no further lease at this time.
     pub fn used_up_at(at: Option<Instant>) -> Self {
-        Self { tokens: 0.0, at }
+        Self { at, ..Self::default() }
     }
 
     /// The number of leases that may begin now, up to `wanted`. If it is none, the time of the next one.
@@ -31,9 +33,21 @@ impl Rate {
         }
     }
 
-    /// Leases that began while the queue had no rate leave no debt.
-    pub fn spend(&mut self, leases: usize) {
-        self.tokens = (self.tokens - leases as f64).max(0.0);
+    /// Counts the leases of these tasks. [`Rate::allowed`] must have allowed them.
+    pub fn spend(&mut self, ids: Vec<Arc<str>>) {
+        if !ids.is_empty() {
+            self.tokens -= ids.len() as f64;
+            self.latest = ids;
+        }
+    }
+
+    /// Undoes the lease of a task that has not started. Returns `false` if a later lease has begun: the next one would
+    /// then come too soon after that one.
+    pub fn refund(&mut self, id: &str) -> bool {
+        let Some(position) = self.latest.iter().position(|latest| **latest == *id) else { return false };
+        self.latest.swap_remove(position);
+        self.tokens += 1.0;
+        true
     }
 }
 
@@ -49,7 +63,7 @@ mod tests {
             while now < began + Duration::from_secs(5) {
                 match rate.allowed(per_second, 50, now) {
                     Ok(count) => {
-                        rate.spend(count);
+                        rate.spend(vec!["task".into(); count]);
                         leases.extend(std::iter::repeat_n(now, count));
                     }
                     Err(at) => now = at.max(now + Duration::from_micros(1)),
@@ -62,5 +76,21 @@ mod tests {
             assert!(busiest <= most, "{busiest} in one second at {per_second}");
             assert!(leases.len() as f64 >= 4.9 * per_second, "{} in 5 s at {per_second}", leases.len());
         }
+    }
+
+    #[test]
+    fn only_the_latest_lease_is_refunded_and_only_once() {
+        let mut rate = Rate::default();
+        let first = Instant::now();
+        let second = first + Duration::from_secs(2);
+        for (id, now) in [("first", first), ("second", second)] {
+            assert_eq!(rate.allowed(0.5, 5, now), Ok(1));
+            rate.spend(vec![id.into()]);
+        }
+        rate.spend(Vec::new());
+        assert!(!rate.refund("first"));
+        assert!(rate.allowed(0.5, 5, second).is_err());
+        assert!(rate.refund("second") && !rate.refund("second"));
+        assert_eq!(rate.allowed(0.5, 5, second + Duration::from_secs(9)), Ok(1));
     }
 }

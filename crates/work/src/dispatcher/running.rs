@@ -47,6 +47,10 @@ impl Running {
         self.leases.len()
     }
 
+    pub fn get(&self, id: &str) -> Option<&SeenLease> {
+        self.leases.get(id)
+    }
+
     /// Notes the lease of a task, or that it has none. Returns the one that it had before.
     pub fn set(&mut self, id: &Arc<str>, lease: Option<SeenLease>) -> Option<SeenLease> {
         let before = self.leases.remove(id);

@@ -128,10 +128,45 @@ async fn next_owner_knows_how_long_an_attempt_runs_and_that_it_has_stopped() {
 #[tokio::test(flavor = "multi_thread")]
 async fn next_owner_keeps_a_slow_rate() {
     let shop = start(3).await;
-    shop.send("PUT", "/v1/queues/mail").json(&json!({"rate_per_second": 0.002})).await_answer().await.is(200);
-    enqueue_many(&shop, json!({"queue": "mail", "payload": 1}), 2).await;
+    limit_rate(&shop).await;
     next(&shop).await;
     change_owner(&shop).await;
+    assert!(is_full(&shop).await);
+    shop.stop().await;
+}
+
+/// Gives `mail` a slow rate, and two tasks.
+async fn limit_rate(shop: &Shop) {
+    shop.send("PUT", "/v1/queues/mail").json(&json!({"rate_per_second": 0.002})).await_answer().await.is(200);
+    enqueue_many(shop, json!({"queue": "mail", "payload": 1}), 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn returned_task_does_not_count_against_the_rate_but_a_failed_one_does() {
+    let shop = start(1).await;
+    limit_rate(&shop).await;
+    let mut task = next(&shop).await;
+    for body in [json!({}), json!({"reason": "it is unknown"}), json!({})] {
+        assert!(is_full(&shop).await);
+        let (later, released) = tokio::join!(next(&shop), report(&shop, 0, &task, "release", body));
+        released.is(200);
+        task = later;
+    }
+    report(&shop, 0, &task, "fail", json!({"error": "no", "delay": "0s"})).await.is(200);
+    assert!(is_full(&shop).await);
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn next_owner_knows_that_a_returned_task_has_not_used_the_rate() {
+    let shop = start(3).await;
+    limit_rate(&shop).await;
+    let task = next(&shop).await;
+    report(&shop, 0, &task, "release", json!({})).await.is(200);
+    let is_refunded = |note: &Value| note["state"]["subject"]["LastLease"]["at_ms"] == 0;
+    shop.wait_until("/admin/v1/entities/quorate_queue_note/rate:mail", "the refund is stored", is_refunded).await;
+    change_owner(&shop).await;
+    next(&shop).await;
     assert!(is_full(&shop).await);
     shop.stop().await;
 }

@@ -49,6 +49,11 @@ impl Runs {
                 let carry = Box::pin(self.unread_signals(&id, commit.seen)).await?;
                 commit.ops.push(carry);
             }
+            // Afterwards, the run may have its next lease.
+            if self.is_returned(&id, &commit)? {
+                self.dispatcher.index.lock().refund(self.shard(), &id);
+                self.dispatcher.notes_changed.notify_one();
+            }
             runs.push((id, commit.seen, commit.number.is_some()));
             commands.push(Command::Commit(Box::new(commit)));
         }
@@ -79,6 +84,16 @@ impl Runs {
             answers.push(answer);
         }
         Ok(answers)
+    }
+
+    /// True if the commit gives back a lease under which the worker has recorded nothing.
+    fn is_returned(&self, id: &str, commit: &Commit) -> Result<bool, Unavailable> {
+        if !commit.ops.is_empty() || !matches!(commit.then, Then::Release { .. }) {
+            return Ok(false);
+        }
+        let is_unused =
+            |state: &State| state.running().is_some_and(|held| held.lease.token == commit.token && held.commits == 0);
+        Ok(self.shard().look::<Run, _>(id, is_unused)?.unwrap_or(false))
     }
 
     /// True if the commit may pass unread signals on to a new journal.

@@ -206,3 +206,15 @@ async fn actor_keeps_the_latest_128_kib_of_replies() {
     }
     shop.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn returned_run_counts_against_the_rate_only_after_a_commit() {
+    let shop = start(1).await;
+    put(&shop, "/v1/queues/flow", json!({"rate_per_second": 0.002})).await.is(200);
+    begin(&shop).await.commit(json!([]), json!({"release": {}})).await;
+    let mut flow = take(&shop, "flow").await;
+    flow.record(json!([step("pack", json!(1))])).await;
+    flow.commit(json!([]), json!({"release": {}})).await;
+    assert!(lease_runs(&shop, json!({"kind": "flow", "wait": "50ms"})).await.is_empty());
+    shop.stop().await;
+}
