@@ -22,6 +22,10 @@ class RunningTask:
     """The trace context of the code that sent the task, as headers such as `traceparent`."""
 
 
+class UnknownTaskError(Exception):
+    """A function that looks up the code of its task has not found it. The worker hands the task back."""
+
+
 running: ContextVar[RunningTask] = ContextVar("quorate_running_task")
 
 in_workflow: ContextVar[bool] = ContextVar("quorate_in_workflow", default=False)

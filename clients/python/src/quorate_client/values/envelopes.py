@@ -7,10 +7,10 @@ they are, so an app can get a codec while it has tasks and runs.
 from __future__ import annotations
 
 import asyncio
-import contextvars
 from collections.abc import Awaitable, Callable, Sequence
-from concurrent import futures
-from typing import Any, Protocol, TypeVar, cast
+from typing import Any, Protocol, TypeVar
+
+from . import codec_loop
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -34,17 +34,27 @@ class CodecError(Exception):
     """The app's codec has raised an exception, or the app lacks the codec that a value needs."""
 
 
-class BlockingCodec:
-    """For a caller without an event loop, whose coroutines must never suspend. Each call gets a loop of its own."""
+class WrappedCodec:
+    """Calls the codec of an app in the right event loop. It is the base of the client's own codecs."""
 
     def __init__(self, codec: ValueCodec) -> None:
         self._codec = codec
 
     async def encode(self, json: Any, /) -> Any:
-        return _in_new_loop(self._codec.encode, json)
+        return await codec_loop.call(self._codec, lambda: self._codec.encode(json))
 
     async def decode(self, json: Any, /) -> Any:
-        return _in_new_loop(self._codec.decode, json)
+        return await codec_loop.call(self._codec, lambda: self._codec.decode(json))
+
+
+class BlockingCodec(WrappedCodec):
+    """For a caller without an event loop, whose coroutines must never suspend."""
+
+    async def encode(self, json: Any, /) -> Any:
+        return codec_loop.call_blocking(self._codec, lambda: self._codec.encode(json))
+
+    async def decode(self, json: Any, /) -> Any:
+        return codec_loop.call_blocking(self._codec, lambda: self._codec.decode(json))
 
 
 def tag_of(data: Any) -> Any:
@@ -55,7 +65,7 @@ async def sealed(codec: ValueCodec | None, value: Any) -> Any:
     if codec is None or value is None:
         return value if tag_of(value) is None else {TAG: "plain", "data": value}
     try:
-        return {TAG: "codec", "data": await codec.encode(value)}
+        return {TAG: "codec", "data": await _wrapped(codec).encode(value)}
     except Exception as error:
         raise CodecError(f"the codec cannot encode a value: {error!r}") from error
 
@@ -66,7 +76,7 @@ async def opened(codec: ValueCodec | None, data: Any) -> Any:
     if codec is None:
         raise CodecError("a value was encoded by a codec, but this app has none; use Quorate(codec=…)")
     try:
-        return await codec.decode(data.get("data"))
+        return await _wrapped(codec).decode(data.get("data"))
     except Exception as error:
         raise CodecError(f"the codec cannot decode a value: {error!r}") from error
 
@@ -93,7 +103,8 @@ async def each(
     if codec is None or len(items) < 2:
         return [await convert(codec, item) for item in items]
     if isinstance(codec, BlockingCodec):
-        return cast("list[R]", _in_new_loop(lambda inner: each(convert, inner, items), codec._codec))
+        inner = codec._codec
+        return codec_loop.call_blocking(inner, lambda: each(convert, inner, items))
     left = iter(enumerate(items))
     converted: dict[int, R] = {}
 
@@ -110,10 +121,5 @@ async def each(
     return [converted[index] for index in range(len(items))]
 
 
-def _in_new_loop(method: Callable[[Any], Awaitable[Any]], json: Any) -> Any:
-    async def call() -> Any:
-        return await method(json)
-
-    # The present thread may have an event loop that must stay as it is.
-    with futures.ThreadPoolExecutor(1) as thread:
-        return thread.submit(contextvars.copy_context().run, lambda: asyncio.run(call())).result()
+def _wrapped(codec: ValueCodec) -> WrappedCodec:
+    return codec if isinstance(codec, WrappedCodec) else WrappedCodec(codec)

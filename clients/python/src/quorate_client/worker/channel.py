@@ -30,7 +30,8 @@ ENDED = "ended"
 - `DRAIN, 0`: workflows and actors end their leases soon
 - `READY`
 - `TIMER, number, is_on`: a function with a timeout and a codec begins or has returned
-- `ENDED, number, outcome`; the outcome is a result, the fields of a `Failed`, or `None` if the function did not start
+- `ENDED, number, outcome`; the outcome is a result, the fields of a `Failed`, the reason of a `HandedBack`,
+  or `None` if the function did not start
 """
 
 BEAT_SECONDS = 0.25

@@ -27,9 +27,10 @@ from typing import Any, NamedTuple, NoReturn
 from ..app import Quorate
 from ..current import tracing
 from ..tasks.names import find
+from ..values import codec_loop
 from . import channel, functions, interpreter, signals
 from .channel import Frames, Status, frame
-from .functions import Failed, Succeeded
+from .functions import Failed, HandedBack, Outcome
 from .leased import Leased
 from .runs.executor import Executor
 from .threads import Inline, Interrupted, Watched
@@ -207,6 +208,9 @@ class Child:
         task = Leased(task_id, queue, payload, attempt, token="", until=0.0, attempts_max=attempts_max)
         self._attempts[number] = task
         function = find(self._app.functions, task.name) if is_alone and not task.is_run else None
+        if function is not None and not function.is_async and function.app.caller.codec is not None:
+            # This loop pauses while the function runs, so it cannot serve the function's own calls of the codec.
+            codec_loop.use_lasting_loop(function.app.caller.codec)
         is_plain = function is not None and not function.is_async and not functions.needs_loop(function)
         if function and is_plain and function.timeout is None and not tracing.is_on():
             self._next_inline = number
@@ -265,7 +269,7 @@ class Child:
             error = None if run.cancelled() else run.exception()
             self._report(number, Failed(functions.describe(error) if error else "the function was stopped"))
 
-    def _report(self, number: int, outcome: Succeeded | Failed | None) -> None:
+    def _report(self, number: int, outcome: Outcome | None) -> None:
         """Sends at once, because the next function may block or crash."""
         self._exit_if_forked()
         del self._attempts[number]
@@ -273,5 +277,7 @@ class Child:
         if isinstance(outcome, Failed):
             after = None if outcome.after is None else float(outcome.after)
             self._socket.sendall(frame(channel.ENDED, number, (outcome.error, outcome.retry, after)))
+        elif isinstance(outcome, HandedBack):
+            self._socket.sendall(frame(channel.ENDED, number, outcome.reason))
         else:
             self._socket.sendall(frame(channel.ENDED, number, outcome and outcome.result))

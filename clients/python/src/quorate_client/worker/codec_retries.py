@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from ..transport.http import decode, encode
-from ..values.envelopes import ValueCodec
+from ..values.envelopes import ValueCodec, WrappedCodec
 
 log = logging.getLogger("quorate.worker")
 
@@ -26,23 +26,23 @@ PAUSE_MIN_SECONDS = 0.02
 PAUSE_MAX_SECONDS = 2.0
 
 
-class RetryingCodec:
+class RetryingCodec(WrappedCodec):
     """Serves one attempt of a task, or one lease of a run."""
 
     def __init__(self, codec: ValueCodec, attempts: int = 1) -> None:
         """The encoding gets `RETRY_SECONDS` for each of the `attempts` that a task has left."""
+        super().__init__(codec)
         self._encode_seconds = RETRY_SECONDS * min(attempts, ATTEMPTS_MAX)
         self.has_work_begun = False
-        self._codec = codec
 
     async def encode(self, json: Any, /) -> Any:
-        encoded = await _retried(self._codec.encode, json, self._encode_seconds)
+        encoded = await _retried(super().encode, json, self._encode_seconds)
         encode(encoded)  # raises if the codec has returned no JSON
         return encoded
 
     async def decode(self, json: Any, /) -> Any:
         seconds = RETRY_SECONDS if self.has_work_begun else RETRY_BEFORE_WORK_SECONDS
-        return await _retried(self._codec.decode, json, seconds)
+        return await _retried(super().decode, json, seconds)
 
 
 async def _retried(method: Callable[[Any], Awaitable[Any]], json: Any, seconds: float) -> Any:

@@ -16,7 +16,7 @@ from typing import Any
 
 from ..current import framework, tracing
 from ..current.hooks import Hooks
-from ..current.running import RunningTask, running
+from ..current.running import RunningTask, UnknownTaskError, running
 from ..durable.errors import NOT_STORED, Fail
 from ..errors import NotFoundError, QuorateError, Retry
 from ..tasks.names import find
@@ -24,6 +24,7 @@ from ..tasks.task import EndHook, Task
 from ..transport.http import decode, encode
 from ..values.envelopes import CodecError, ValueCodec, opened_call, sealed
 from .codec_retries import RetryingCodec
+from .flask_context import own_app_context
 from .hook_arguments import hook_arguments
 from .leased import Leased
 from .threads import in_thread
@@ -63,7 +64,7 @@ async def run(
     leased: Leased,
     threads: futures.Executor,
     around_call: Callable[[], AbstractContextManager[None]] = contextlib.nullcontext,
-) -> Succeeded | Failed:
+) -> Outcome:
     """Runs one attempt, in an asyncio task of its own. Cancel that one to stop the attempt.
 
     `around_call` surrounds the part to which the timeout applies.
@@ -97,6 +98,8 @@ async def run(
         if leased.is_given_back:
             raise
         return Failed("the function was cancelled from within")
+    except UnknownTaskError as unknown:
+        return HandedBack(str(unknown))
     except Retry as retry:
         cause = retry.__cause__ or retry.__context__
         return Failed(f"{retry}\nCaused by {describe(cause)}" if cause else str(retry), after=retry.after)
@@ -164,7 +167,8 @@ def too_long(task: Task[..., Any, Any]) -> str:
 async def _call_async(function: Callable[[], Any], hooks: Hooks) -> Any:
     # Every framework has hooks.
     if not hooks.before and not hooks.after:
-        return await guarded_async(function)
+        with own_app_context():
+            return await guarded_async(function)
 
     async def begun() -> Any:
         await hooks.begin_async()
@@ -175,15 +179,16 @@ async def _call_async(function: Callable[[], Any], hooks: Hooks) -> Any:
 
 async def _call_in_thread(function: Callable[[], Any], hooks: Hooks, threads: futures.Executor) -> Any:
     def hooked() -> Any:
-        try:
-            hooks.begin()
-            result = function()
-        except BaseException as error:
-            hooks.end(error)
-            raise
-        if not inspect.iscoroutine(result):
-            hooks.end(None)
-        return result
+        with own_app_context():
+            try:
+                hooks.begin()
+                result = function()
+            except BaseException as error:
+                hooks.end(error)
+                raise
+            if not inspect.iscoroutine(result):
+                hooks.end(None)
+            return result
 
     result = await in_thread(functools.partial(guarded, hooked), threads)
     if not inspect.iscoroutine(result):
@@ -195,13 +200,14 @@ async def _call_in_thread(function: Callable[[], Any], hooks: Hooks, threads: fu
 
 async def _finish(started: Awaitable[Any], hooks: Hooks) -> Any:
     async with framework.current.async_attempt():
-        try:
-            result = await started
-        except BaseException as error:
-            await hooks.end_async(error)
-            raise
-        await hooks.end_async(None)
-        return result
+        with own_app_context():
+            try:
+                result = await started
+            except BaseException as error:
+                await hooks.end_async(error)
+                raise
+            await hooks.end_async(None)
+            return result
 
 
 def guarded(function: Callable[[], Any]) -> Any:

@@ -19,6 +19,7 @@ import warnings
 from collections.abc import Sequence
 
 from ..app import Quorate
+from ..values import codec_loop
 from . import child, interpreter, logs, signals
 from .channel import shared_file
 from .child import Descriptors
@@ -38,6 +39,7 @@ class Launcher:
         self._settings = {"name": name, "log_level": log_level, "threads_max": threads_max, "path": sys.path}
         self._threads_max = threads_max
         app.sync.close()
+        codec_loop.stop()
         self._obstacle = _obstacle() or next((f"`{module}` has an exit handler" for module in exiting), None)
         if self._obstacle:
             log.info("each process imports the app itself, because %s", self._obstacle)

@@ -5,6 +5,8 @@ In release 5c24d06 all tasks had the same object. So one of an unknown kind keep
 
 from __future__ import annotations
 
+import contextlib
+import contextvars
 import enum
 import functools
 import itertools
@@ -22,7 +24,9 @@ class State(enum.IntEnum):
     """A copy does the same as the original."""
     COPIED = 1
     """Each process has its own. Its state is in a server, or threads could not share it."""
-    SHARED = 2
+    UNKNOWN = 2
+    """It may have state that tasks share."""
+    SHARED = 3
     """Its tasks stay in one process."""
 
 
@@ -37,7 +41,8 @@ _WITHOUT_STATE = {
 
 _CLIENTS = {
     *("asyncio", "ftplib", "http", "imaplib", "smtplib", "socket", "uvloop"),
-    *("aiohttp", "asyncpg", "boto3", "botocore", "celery", "flask", "flask_sqlalchemy", "grpc", "httpx", "MySQLdb"),
+    *("aiohttp", "asyncpg", "boto3", "botocore", "celery", "flask", "flask_mail", "flask_sqlalchemy", "grpc"),
+    *("httpx", "MySQLdb"),
     *("mysql", "peewee", "pika", "psycopg", "psycopg2", "psycopg_pool", "pymongo", "pymysql", "redis", "requests"),
     *("sqlalchemy", "sqlmodel", "stripe", "urllib3", "werkzeug"),
 }
@@ -54,6 +59,30 @@ def state_of(value: Any, is_own: Callable[[object], bool]) -> State:
         items = itertools.islice(value.values() if type(value) is dict else value, _ITEMS_MAX)
         return max((_of_object(item, is_own) for item in items), default=State.NONE)
     return _of_object(value, is_own)
+
+
+def is_session(value: Any, is_own: Callable[[object], bool]) -> bool:
+    """True for a library's object with one transaction, such as a connection, its cursor, or a session of an ORM."""
+    if type(value) is contextvars.ContextVar:
+        value = value.get(None)
+    kind = _library_base(type(value), is_own)
+    if hasattr(kind, "fetchone") and hasattr(kind, "connection"):
+        return is_session(value.connection, is_own)
+    # These have one session for each thread or asyncio task.
+    is_registry = kind.__name__.endswith("scoped_session") or kind.__module__.startswith(("peewee", "playhouse"))
+    if is_registry or not (hasattr(kind, "commit") and hasattr(kind, "rollback")):
+        return False
+    with contextlib.suppress(Exception):  # The connection may be closed, or belong to another thread.
+        if kind.__module__ == "sqlite3" and value.isolation_level is None:
+            return False
+        return getattr(value, "autocommit", False) is not True
+    return False
+
+
+def names_in_cached(value: Any, is_own: Callable[[object], bool]) -> tuple[str, ...]:
+    """The names in a cached function of the program that has no parameters, and so makes one object for all tasks."""
+    code = getattr(value.__wrapped__, "__code__", None) if type(value) is _CACHED else None
+    return () if code is None or code.co_argcount or not is_own(value.__wrapped__.__module__) else code.co_names
 
 
 def _of_object(value: Any, is_own: Callable[[object], bool]) -> State:
@@ -73,13 +102,17 @@ def _of_object(value: Any, is_own: Callable[[object], bool]) -> State:
 
 
 def _of_class(kind: type, is_own: Callable[[object], bool]) -> State:
+    return _of_package(_library_base(kind, is_own).__module__)
+
+
+def _library_base(kind: type, is_own: Callable[[object], bool]) -> type:
     """A class of the program counts as its first base from a library."""
-    return _of_package(next(base.__module__ for base in kind.__mro__ if not is_own(base.__module__)))
+    return next(base for base in kind.__mro__ if not is_own(base.__module__))
 
 
 def _of_package(module: str) -> State:
     package = module.partition(".")[0]
-    return State.NONE if package in _WITHOUT_STATE else State.COPIED if package in _CLIENTS else State.SHARED
+    return State.NONE if package in _WITHOUT_STATE else State.COPIED if package in _CLIENTS else State.UNKNOWN
 
 
 def _of_sqlite(connection: Any) -> State:
@@ -103,4 +136,4 @@ def _of_cached(function: Any, is_own: Callable[[object], bool]) -> State:
     if State.COPIED in states or is_thread_bound:
         return State.COPIED
     is_settings = any(base.__module__.startswith("pydantic") for one in classes for base in one.__mro__)
-    return State.NONE if is_settings else State.SHARED
+    return State.NONE if is_settings else State.UNKNOWN

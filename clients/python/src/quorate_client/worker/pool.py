@@ -28,10 +28,11 @@ from ..tasks.task import Task
 from .functions import Failed, HandedBack, Outcome
 from .launch import Launcher
 from .leased import Leased
+from .placement import Placement
 from .process import EXIT_SECONDS, STOP_SECONDS, NotStarted, Process, Suspect
 from .runner import limits_concurrency
 from .sharing import shared_variables as shared_variables
-from .sharing import variables_of
+from .sharing import variables_of as variables_of
 
 log = logging.getLogger("quorate.worker")
 
@@ -72,8 +73,7 @@ class Pool:
         self._processes: list[Process] = []
         self._crashing: set[str] = set()
         """The functions that were running in a shared process when it died."""
-        self._sharing = _sharing(app)
-        """The functions that need the memory of other tasks."""
+        self._placement = Placement(app.functions, can_isolate=limits.isolated > 0)
         self._changed = asyncio.Event()
         self._checking: asyncio.Task[None] | None = None
 
@@ -90,11 +90,16 @@ class Pool:
 
     async def run(self, task: Leased, report: Callable[[Outcome], None]) -> None:
         function = None if task.is_run else find(self._app.functions, task.name)
-        needs_isolation = function is not None and function.isolated is True
-        shares = function is not None and function.name in self._sharing
+        async with self._placement.turn_of(function):
+            await self._run(task, function, report)
+
+    async def _run(self, task: Leased, function: Task[..., Any, Any] | None, report: Callable[[Outcome], None]) -> None:
+        needs_isolation = function is not None and function.name in self._placement.isolated
+        shares = function is not None and function.name in self._placement.shared
+        has_codec_thread = function is not None and not function.is_async and function.app.caller.codec is not None
         wants_isolation = not shares and self._wants_isolation(task, function)
         while True:
-            while (process := self._choose(wants_isolation, needs_isolation, shares)) is None:
+            while (process := self._choose(wants_isolation, needs_isolation, shares, has_codec_thread)) is None:
                 await self._change()
             ending = await process.run(task, function, stays=shares)
             if isinstance(ending, NotStarted):
@@ -153,14 +158,20 @@ class Pool:
         except QuorateError:
             return False
 
-    def _choose(self, wants_isolation: bool, needs_isolation: bool, shares: bool) -> Process | None:
+    def _choose(
+        self, wants_isolation: bool, needs_isolation: bool, shares: bool, has_codec_thread: bool
+    ) -> Process | None:
         limit = max(self._limits.isolated, 1) if needs_isolation else self._limits.isolated
         if limit and (wants_isolation or needs_isolation):
             isolated = [process for process in self._processes if process.is_shared is False]
-            if idle := next((one for one in isolated if not one.attempts and not one.is_retired), None):
+            # The connections of a codec belong to one event loop, and plain functions need another one than the rest.
+            fitting = (one for one in isolated if one.has_codec_thread == has_codec_thread)
+            if idle := next((one for one in fitting if not one.attempts and not one.is_retired), None):
                 return idle
             if sum(bool(process.attempts) for process in isolated) < limit:
-                return self._fresh(is_shared=False)
+                fresh = self._fresh(is_shared=False)
+                fresh.has_codec_thread = has_codec_thread
+                return fresh
         if needs_isolation:
             return None
         shared = self._shared()[: self._limits.shared] if shares else self._responsive()
@@ -216,21 +227,3 @@ class Pool:
             # These took the place of processes that are no longer blocked.
             for process in self._responsive()[self._limits.shared :]:
                 process.retire()
-
-
-def _sharing(app: Quorate) -> set[str]:
-    """A plain function with a timeout keeps its own process, because a thread cannot be killed."""
-    names = {name for name, function in app.functions.items() if function.isolated is False}
-    shared, copied = variables_of(app.functions)
-    for name, function in app.functions.items():
-        if function.isolated is not None:
-            continue
-        if name in shared and (function.is_async or function.timeout is None):
-            names.add(name)
-            log.info(
-                "`%s` runs in a shared process, because it uses `%s`; isolated= overrides that", name, shared[name]
-            )
-        elif not function.is_async and (variable := shared.get(name) or copied.get(name)):
-            level = logging.WARNING if name in shared else logging.INFO
-            log.log(level, "each process of `%s` has its own `%s`; with isolated=False they share it", name, variable)
-    return names

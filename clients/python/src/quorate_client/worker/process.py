@@ -72,6 +72,8 @@ class Process:
         self.pid = 0
         self.is_shared: bool | None = None
         """`None` until its first task."""
+        self.has_codec_thread = False
+        """True if it is isolated, and runs the plain functions of an app with a codec."""
         self.attempts: list[Attempt] = []
         self.is_retired = False
         """True if it gets no further task, and ends after its last one."""
@@ -340,6 +342,8 @@ class Process:
 def _ending(outcome: Any) -> Ending:
     if outcome is None:
         return NotStarted()
+    if isinstance(outcome, str):
+        return HandedBack(outcome)
     return Succeeded(outcome) if isinstance(outcome, bytes) else Failed(*outcome)
 
 

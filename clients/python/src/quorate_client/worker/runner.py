@@ -8,9 +8,11 @@ from typing import Protocol
 
 from ..app import Quorate
 from ..errors import QuorateError
+from ..tasks.names import find
 from . import functions, signals
 from .functions import Outcome
 from .leased import Leased
+from .placement import Placement
 from .runs.executor import Executor
 from .threads import Watched
 
@@ -42,6 +44,7 @@ class InProcess:
         self._app = app
         self._executor = executor or Executor(app)
         self._threads = ThreadPoolExecutor(concurrency, thread_name_prefix="task")
+        self._placement = Placement(app.functions, can_isolate=False)
 
     async def start(self) -> None:
         signals.reset_in_forks()
@@ -49,6 +52,10 @@ class InProcess:
     async def run(self, task: Leased, report: Callable[[Outcome], None]) -> None:
         if task.is_run:
             return report(await self._executor.run(task))
+        async with self._placement.turn_of(find(self._app.functions, task.name)):
+            await self._run_task(task, report)
+
+    async def _run_task(self, task: Leased, report: Callable[[Outcome], None]) -> None:
         threads = Watched(self._threads)
         try:
             outcome = await functions.run(self._app.functions, task, threads)

@@ -7,9 +7,11 @@ and of the program's own functions that it names. It runs none of that code. `li
 from __future__ import annotations
 
 import ast
+import enum
 import functools
 import inspect
 import itertools
+import re
 import sys
 import sysconfig
 import threading
@@ -19,7 +21,7 @@ from collections.abc import Hashable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from ..tasks.task import Task
-from .libraries import State, state_of
+from .libraries import State, is_session, names_in_cached, state_of
 
 _CONTAINERS = (abc.MutableMapping, abc.MutableSequence, abc.MutableSet)
 _CHANGING_METHODS = {
@@ -27,6 +29,7 @@ _CHANGING_METHODS = {
     *("pop", "popleft", "popitem", "remove", "discard", "clear", "rotate", "sort", "reverse"),
 }
 _SYNCHRONIZING_MODULES = ("_thread", "threading", "_queue", "queue", "asyncio.locks", "asyncio.queues")
+_OPENS_SESSION = re.compile("connect|session", re.IGNORECASE)
 _LIBRARIES = tuple(sysconfig.get_path(name) for name in ("stdlib", "purelib", "platlib"))
 _MISSING = object()
 
@@ -39,18 +42,48 @@ class _Variable(NamedTuple):
     """The object that has it as an attribute."""
 
 
+class _Kind(enum.Enum):
+    READ = enum.auto()
+    CHANGE = enum.auto()
+    WAIT = enum.auto()
+    """An event, a queue or the like, with which a task can wait for another one."""
+    UNKNOWN = enum.auto()
+    COPY = enum.auto()
+    SESSION = enum.auto()
+    LAZY_SESSION = enum.auto()
+    """The code seems to open a session on its first use, and to keep it."""
+
+
+_KINDS = {State.NONE: _Kind.READ, State.COPIED: _Kind.COPY, State.UNKNOWN: _Kind.UNKNOWN, State.SHARED: _Kind.CHANGE}
+
+
 class _Use(NamedTuple):
     key: Hashable
     text: str
-    is_change: bool
-    is_copy: bool = False
-    """True for a library's object of which each process has its own."""
+    kind: _Kind
 
 
 class _Code(NamedTuple):
     uses: list[_Use]
+    attributes: set[str]
+    """The names after a dot."""
     callees: list[tuple[Any, Any]]
     """Functions, each with its `self`."""
+
+
+class Needs(NamedTuple):
+    """The variables outside of a function that it uses. Each field names one of its kind."""
+
+    shared: str | None
+    """A lock, a variable that some task changes, or an object that is known to hold data."""
+    unknown: str | None
+    """A library's object that may have state."""
+    copied: str | None
+    """A connection or a client."""
+    session: str | None
+    """A database session or connection that no lock guards."""
+    may_wait: bool
+    """True if the function may wait for another task."""
 
 
 class Variables(NamedTuple):
@@ -67,12 +100,32 @@ def shared_variables(tasks: Mapping[str, Task[..., Any, Any]]) -> dict[str, str]
 
 
 def variables_of(tasks: Mapping[str, Task[..., Any, Any]]) -> Variables:
+    needs = needs_of(tasks).items()
+    shared = {name: text for name, one in needs if (text := one.shared or one.unknown)}
+    return Variables(shared, {name: one.copied for name, one in needs if one.copied})
+
+
+def needs_of(tasks: Mapping[str, Task[..., Any, Any]]) -> dict[str, Needs]:
     reader = _Reader({str(task.__module__).partition(".")[0] for task in tasks.values()})
-    uses = {name: list(reader.reachable_uses(task.function)) for name, task in tasks.items()}
-    changed = {use.key for found in uses.values() for use in found if use.is_change}
-    ordered = [(name, use) for name, found in uses.items() for use in reversed(found)]
-    shared = {name: use.text for name, use in ordered if use.key in changed}
-    return Variables(shared, {name: use.text for name, use in ordered if use.is_copy})
+    codes = {name: list(reader.reachable_code(task.function)) for name, task in tasks.items()}
+    uses = (use for found in codes.values() for code in found for use in code.uses)
+    changed = {use.key for use in uses if use.kind is _Kind.CHANGE}
+    return {name: _needs(found, changed) for name, found in codes.items()}
+
+
+def _needs(codes: list[_Code], changed: set[Hashable]) -> Needs:
+    uses = [use for code in codes for use in code.uses]
+    attributes = {name for code in codes for name in code.attributes}
+    first = {use.kind: use.text for use in reversed(uses)}
+    lazy_session = first.get(_Kind.LAZY_SESSION) if attributes & {"commit", "rollback"} else None
+    sends = attributes & {"delay", "apply_async", "send_task", "enqueue_all", "start"}
+    return Needs(
+        shared=next((use.text for use in uses if use.key in changed), None),
+        unknown=first.get(_Kind.UNKNOWN),
+        copied=first.get(_Kind.COPY),
+        session=first.get(_Kind.SESSION, lazy_session),
+        may_wait=_Kind.WAIT in first or bool(sends and attributes & {"get", "wait", "ready", "status"}),
+    )
 
 
 class _Reader:
@@ -81,14 +134,14 @@ class _Reader:
         self._packages = packages
         self._read: dict[tuple[int, int], _Code] = {}
 
-    def reachable_uses(self, function: Any) -> Iterator[_Use]:
+    def reachable_code(self, function: Any) -> Iterator[_Code]:
         left, seen = list(self._functions_in(function, None)), set()
         while left:
             function, owner = left.pop()
             if (key := (id(function), id(owner))) not in seen:
                 seen.add(key)
                 code = self._read.get(key) or self._read.setdefault(key, self._code(function, owner))
-                yield from code.uses
+                yield code
                 left += code.callees
 
     def _functions_in(self, value: Any, owner: Any) -> Iterator[tuple[Any, Any]]:
@@ -109,21 +162,44 @@ class _Reader:
                 yield from self._functions_in(inspect.getattr_static(kind, name, None), value)
 
     def _code(self, function: types.FunctionType, owner: Any) -> _Code:
-        code, names = _Code([], []), _variables(function, owner)
+        code, names = _Code([], set(), []), _variables(function, owner)
+        guarded: set[ast.AST] = set()
         for node in _nodes(function):
+            if isinstance(node, ast.With | ast.AsyncWith) and self._takes_lock(node, names):
+                guarded.update(ast.walk(node))
+            if isinstance(node, ast.Attribute):
+                code.attributes.add(node.attr)
             if isinstance(node, ast.Name | ast.Attribute) and (found := self._resolve(node, names)):
                 text = ast.unparse(node)
-                code.uses.append(_Use(found.key, text, not isinstance(node.ctx, ast.Load)))
-                state = State.SHARED if _synchronizes(found.value) else state_of(found.value, self._is_own)
-                code.uses.append(_Use(id(found.value), text, state is State.SHARED, state is State.COPIED))
+                code.uses.append(_Use(found.key, text, _Kind.READ if isinstance(node.ctx, ast.Load) else _Kind.CHANGE))
+                kinds = self._kinds_of(found.value, is_guarded=node in guarded)
+                code.uses.extend(_Use(id(found.value), text, kind) for kind in kinds)
                 code.callees.extend(self._functions_in(found.value, found.owner))
+            if (opened := _opened_session(node)) and (found := self._resolve(opened, names)):
+                code.uses.append(_Use(found.key, ast.unparse(opened), _Kind.LAZY_SESSION))
             changed = _changed_in_place(node)
             if changed and (found := self._resolve(changed, names)) and issubclass(type(found.value), _CONTAINERS):
-                code.uses.append(_Use(id(found.value), ast.unparse(changed), True))
+                code.uses.append(_Use(id(found.value), ast.unparse(changed), _Kind.CHANGE))
             called = self._resolve(node.func, names) if isinstance(node, ast.Call) else None
             if called and type(called.value) is Task:
                 code.callees.extend(self._functions_in(called.value.function, None))
         return code
+
+    def _kinds_of(self, value: Any, *, is_guarded: bool) -> Iterator[_Kind]:
+        if _synchronizes(value):
+            yield _Kind.CHANGE
+            if not any(word in type(value).__name__.lower() for word in ("lock", "semaphore", "count")):
+                yield _Kind.WAIT
+            return
+        yield _KINDS[state_of(value, self._is_own)]
+        if not is_guarded and is_session(value, self._is_own):
+            yield _Kind.SESSION
+        if not is_guarded and any(map(_OPENS_SESSION.search, names_in_cached(value, self._is_own))):
+            yield _Kind.LAZY_SESSION
+
+    def _takes_lock(self, node: ast.With | ast.AsyncWith, names: Mapping[str, _Variable]) -> bool:
+        values = (found.value for item in node.items if (found := self._resolve(item.context_expr, names)))
+        return any(_synchronizes(value) and "lock" in type(value).__name__.lower() for value in values)
 
     def _resolve(self, node: ast.AST, names: Mapping[str, _Variable]) -> _Variable | None:
         """The variable that `a` or `a.b.c` names, if it outlives the call."""
@@ -189,6 +265,13 @@ def _changed_in_place(node: ast.AST) -> ast.AST | None:
             while isinstance(target, ast.Subscript):
                 target = target.value
             return target
+    return None
+
+
+def _opened_session(node: ast.AST) -> ast.AST | None:
+    """The `a` of `a = connect(…)` and `a = Session()`."""
+    if isinstance(node, ast.Assign) and isinstance(node.value, ast.Call):
+        return node.targets[0] if _OPENS_SESSION.search(ast.unparse(node.value.func)) else None
     return None
 
 
