@@ -13,6 +13,7 @@ import pytest
 
 from conftest import descendants, free_ports, wait_until
 from quorate_client import Quorate
+from quorate_client.tasks.ids import new_key_and_id
 from quorate_client.testing.node import node_in_memory
 
 EXAMPLE = Path(__file__).parents[3] / "examples/django"
@@ -202,3 +203,10 @@ def test_djangos_own_tasks_behave_as_its_documents_say(tmp_path):
                 subprocess.run(check, cwd=tmp_path, env=environment, check=True)
             finally:
                 worker.kill()
+
+
+@pytest.mark.parametrize("length", [1, 60, 61, 62, 64])
+def test_the_client_knows_the_id_that_the_cluster_gives_to_a_task(app, length):
+    """With 61 characters, the input of the hash ends with its second block."""
+    key, expected = new_key_and_id("q" * length)
+    assert app.send_task("unknown", queue="q" * length, idempotency_key=key).id == expected

@@ -12,7 +12,7 @@ from django.utils import timezone
 from jobs import crash_once, echo, fail, introduce, tasks
 
 from conftest import wait_until
-from quorate_client import TaskCancelledError, TaskFailedError
+from quorate_client import InvalidRequestError, TaskCancelledError, TaskFailedError
 from quorate_client.django import app
 
 
@@ -68,13 +68,40 @@ class Behaviour(TransactionTestCase):
         results = [finished(echo.using(priority=priority).enqueue()) for priority in (-100, -1, 0, 1, 100)]
         assert [app.tasks.get(result.id)["priority"] for result in results] == [0, 2, 3, 4, 9]
 
-    def test_only_on_commit_waits_for_a_transaction(self):
+    def test_a_task_waits_for_the_commit_and_has_its_id_at_once(self):
         with transaction.atomic():
-            sent = finished(echo.enqueue())
-            transaction.on_commit(functools.partial(echo.enqueue, "committed"))
-            assert app.tasks.list(queue="default")["data"][0]["id"] == sent.id
-        newest = app.tasks.list(queue="default")["data"][0]["id"]
+            kept = [echo.enqueue("committed"), introduce.enqueue()]
+            ids = [result.id for result in kept]
+            with transaction.atomic():
+                dropped = echo.enqueue()
+                transaction.set_rollback(True)
+            kept[0].refresh()
+            assert (kept[0].status, echo.get_result(ids[0]).args) == ("READY", ["committed"])
+            assert not {*ids, dropped.id} & {task["id"] for task in app.tasks.list()["data"]}
+            with pytest.raises(InvalidRequestError, match="the limit is"):
+                echo.enqueue("x" * 70_000)
+        assert [finished(result).id for result in kept] == ids
+        assert signals_of(kept[0]) == ["READY", "RUNNING", "SUCCESSFUL"]
+        assert not Path(dropped.id).exists()
+        with pytest.raises(tasks.exceptions.TaskResultDoesNotExist):
+            dropped.refresh()
+
+    def test_with_the_option_only_on_commit_waits_for_a_transaction(self):
+        at_once = echo.using(backend="other", queue_name="reports")
+        with transaction.atomic():
+            sent = finished(at_once.enqueue())
+            transaction.on_commit(functools.partial(at_once.enqueue, "committed"))
+            assert app.tasks.list(queue="reports")["data"][0]["id"] == sent.id
+        newest = app.tasks.list(queue="reports")["data"][0]["id"]
         assert finished(tasks.default_task_backend.get_result(newest)).args == ["committed"]
+
+    def test_a_task_that_the_worker_lacks_is_handed_back(self):
+        call = {"args": [], "kwargs": {}, "using": {"backend": "default"}, "run_after": None}
+        unknown = [("later.welcome", call), ("jobs.welcome", call), ("jobs.note", call)]
+        unknown.append(("jobs.echo", call | {"using": {"backend": "later"}}))
+        for path, sent in [(path, app.send_task("django-task", [path, call])) for path, call in unknown]:
+            wait_until(lambda: app.tasks.get(sent.id).get("handed_back"), f"{path} is handed back")  # noqa: B023
+            assert app.tasks.cancel(sent.id)["last_error"].startswith(f"the worker has no task `{path}`")
 
     def test_wrong_input_raises_djangos_errors(self):
         for unknown in ("", "7", "a/b", "tsk_default.unknown", app.send_task("other", queue="nobody").id):

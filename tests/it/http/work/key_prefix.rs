@@ -28,6 +28,15 @@ async fn task_with_such_a_key_takes_one_log_entry() {
     shop.stop().await;
 }
 
+/// The Python client computes this id before it sends a task.
+#[tokio::test(flavor = "multi_thread")]
+async fn id_that_follows_from_such_a_key_never_changes() {
+    let shop = start(1).await;
+    let created = post(&shop, "/v1/tasks", "quorate-queue/mail/1", &json!({"queue": "mail", "payload": 1})).await;
+    assert_eq!(created.is(201).text("id"), "tsk_mail.6yyja6a2hjzwsff8yzmqxghw5g");
+    shop.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn such_a_key_has_one_answer_and_refuses_all_other_requests() {
     let shop = start(3).await;

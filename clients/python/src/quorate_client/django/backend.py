@@ -7,25 +7,30 @@ from __future__ import annotations
 
 import bisect
 import contextlib
+import copy
+import weakref
 from datetime import datetime
 from typing import Any
 
 from django.conf import settings
 from django.core import checks
+from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
 from django.utils.module_loading import import_string
 
 from ..current import framework
-from ..current.running import current_task
+from ..current.running import UnknownTaskError, current_task
 from ..errors import InvalidRequestError, NotFoundError, Retry
 from ..tasks.enqueue import enqueue
+from ..tasks.ids import new_key_and_id
 from ..tasks.options import TaskOptions
+from ..tasks.task import send_or_defer
 from ..transport.http import decode, encode, run_blocking
 from ..values.envelopes import opened, opened_call
 from ..values.keys import resource_name
 from .default_app import default_app
 from .integration import Django
-from .task_results import result_of, set_failed, set_succeeded
+from .task_results import result_of, set_failed, set_sent, set_succeeded, unsent_result
 from .tasks_api import BaseTaskBackend, base, exceptions, normalize_json, signals
 
 NAME = "django-task"
@@ -36,9 +41,15 @@ PRIORITY_STEPS = (-50, -10, 0, 1, 2, 5, 10, 50, 100)
 _declared: dict[str, Any] = {}
 """By the path of its function. That path does not lead to a task that was made without the decorator's syntax."""
 
+_unsent: weakref.WeakValueDictionary[str, Any] = weakref.WeakValueDictionary()
+"""By the id of a task: a function that returns its result until it is sent. A rollback drops it."""
+
 
 class TaskBackend(BaseTaskBackend):
-    """`TASKS = {"default": {"BACKEND": "quorate_client.django.TaskBackend"}}`. It uses the setting `QUORATE`."""
+    """`TASKS = {"default": {"BACKEND": "quorate_client.django.TaskBackend"}}`. It uses the setting `QUORATE`.
+
+    With `"OPTIONS": {"on_commit": False}` it sends each task at once, also inside a transaction.
+    """
 
     supports_defer = True
     supports_async_task = True
@@ -47,6 +58,9 @@ class TaskBackend(BaseTaskBackend):
 
     def __init__(self, alias: str, params: Any) -> None:
         super().__init__(alias, params)
+        self._on_commit = params.get("OPTIONS", {}).get("on_commit", True)
+        if not isinstance(self._on_commit, bool):
+            raise ImproperlyConfigured(f"`on_commit` of the task backend `{alias}` must be True or False")
         self._app = default_app()
         queues = set(map(resource_name, self.queues or ["default"]))
         self._app.further_queues |= queues
@@ -67,7 +81,7 @@ class TaskBackend(BaseTaskBackend):
             self._app.further_queues.add(resource_name(task.queue_name))
 
     def enqueue(self, task: Any, args: Any, kwargs: Any) -> Any:
-        """Sends the task at once, also inside a transaction, because Django's result needs its id."""
+        """Sends the task when the open transaction commits. The result has its id at once."""
         self.validate_task(task)
         eta = task.run_after
         using = {"priority": task.priority, "queue_name": task.queue_name, "backend": self.alias}
@@ -78,12 +92,25 @@ class TaskBackend(BaseTaskBackend):
             eta=timezone.make_aware(eta) if eta and timezone.is_naive(eta) else eta,
         )
         signature = self._app.functions[NAME].with_options(**options).s(task.module_path, call)
-        info = run_blocking(enqueue(self._app.sync.caller, signature.request(traced=True), queue=signature.queue))
-        result = result_of(task, call, info)
-        signals.task_enqueued.send(type(self), task_result=result)
+        request, caller = signature.request(traced=True), self._app.sync.caller
+        key, task_id = new_key_and_id(signature.queue)
+        result = unsent_result(task, call, task_id)
+
+        def snapshot() -> Any:
+            return copy.copy(result)
+
+        def send() -> None:
+            _unsent.pop(task_id, None)
+            set_sent(result, run_blocking(enqueue(caller, request, key, queue=signature.queue)))
+            signals.task_enqueued.send(type(self), task_result=snapshot())
+
+        _unsent[task_id] = snapshot
+        send_or_defer(send, [request], on_commit=self._on_commit, has_codec=caller.codec is not None)
         return result
 
     def get_result(self, result_id: str) -> Any:
+        if snapshot := _unsent.get(str(result_id)):
+            return snapshot()
         info: Any = None
         with contextlib.suppress(NotFoundError, InvalidRequestError):
             info = self._app.sync.tasks.get(str(result_id)) if result_id else None
@@ -97,7 +124,13 @@ class TaskBackend(BaseTaskBackend):
 
 def _run(path: str, call: dict[str, Any]) -> Any:
     """Django does not retry a function that raises. Errors before the function, and a lost worker, are retried."""
-    task = _task_of(path, call)
+    try:
+        task = _task_of(path, call)
+    except (ImportError, TypeError, ImproperlyConfigured, exceptions.TaskException) as error:
+        if "using" not in call:
+            raise  # No backend has sent it.
+        # A worker with newer code or settings may have it.
+        raise UnknownTaskError(f"the worker has no task `{path}`: {error}") from error
     result = result_of(task, call, default_app().sync.tasks.get(current_task().id))
     sender = type(task.get_backend())
     signals.task_started.send(sender, task_result=result)

@@ -44,6 +44,16 @@ def result_of(task: Any, call: dict[str, Any], info: Any) -> Any:
     return result
 
 
+def unsent_result(task: Any, call: dict[str, Any], task_id: str) -> Any:
+    result = result_of(task, call, {"id": task_id, "status": "queued", "attempts": 0, "created_at": None})
+    _update(result, enqueued_at=timezone.now())
+    return result
+
+
+def set_sent(result: Any, info: Any) -> None:
+    _update(result, id=info["id"], enqueued_at=_time(info["created_at"]))
+
+
 def set_succeeded(result: Any, value: Any) -> None:
     _update(result, status=base.TaskResultStatus.SUCCESSFUL, finished_at=timezone.now(), _return_value=value)
 
