@@ -224,25 +224,37 @@ class Quorate:
         timezone: str | None = None,
         missed: Literal["skip", "once", "all"] | None = None,
         name: str | None = None,
+        rate: str | float | None = None,
+        retry_for: tuple[type[Exception], ...] | None = None,
+        timeout: Span | None = None,
+        isolated: bool | None = None,
         **options: Unpack[TaskOptions],
     ) -> ScheduleDecorator:
         """Runs a function without arguments again and again: `@app.every("15m")`, `@app.every("0 3 * * *")`.
 
         The second form is a cron expression, in UTC or in `timezone`. `missed` says what happens to the times at which
         no node was up. Workers register the schedule when they start. Further schedules of the same name get `.2`,
-        `.3` and so on. Above `@app.workflow`, it starts one run at each time.
+        `.3` and so on. Above `@app.workflow`, it starts one run at each time. With `unique_key`, it skips a time while
+        the last task or run is open. The other options are those of `task`.
         """
+        given = {"rate": rate, "retry_for": retry_for, "timeout": timeout, "isolated": isolated}
+        of_function: dict[str, Any] = {option: value for option, value in given.items() if value is not None}
 
         def declare(function: Any) -> Any:
             if isinstance(function, WorkflowDef):
-                task = self.task(name=f"{function.name}:start", queue=function.name)(starter_of(function))
+                if rate is not None:
+                    raise TypeError(f"the schedule of the workflow `{function.name}` cannot have `rate`")
+                starter = self.task(name=f"{function.name}:start", queue=function.name, **of_function)
+                task: Task[..., Any, Any] = starter(starter_of(function))
                 declaration: Any = function
+            elif isinstance(function, Task):
+                if of_function:
+                    raise TypeError(f"`{min(of_function)}` of the task `{function.name}` belongs into its @app.task")
+                task = declaration = function
             else:
-                task = function if isinstance(function, Task) else self.task(name=name, **options)(function)
-                declaration = task
+                task = declaration = self.task(name=name, **of_function, **options)(function)
             with limits.naming(task.name):
-                # A new task has the options already, also those such as `timeout` that a call cannot have.
-                signature = task.with_options(**options).s() if declaration is function else task.s()
+                signature = task.with_options(**options).s()
                 declared = Schedule.of(schedule, signature, timezone=timezone, missed=missed)
             first = name or declaration.name
             if "cron" in declared.body and timezone is None and (local := framework.current.local_timezone()):

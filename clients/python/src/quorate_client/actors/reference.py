@@ -18,6 +18,7 @@ from ..durable.values import time_of
 from ..tasks.repeats import in_any_form
 from ..transport.client import Client
 from ..transport.http import Caller, conditions, decode, encode, prefer
+from ..values.either import Either
 from ..values.envelopes import opened, sealed_call
 from ..values.models import Use
 from .actor_class import ActorDef
@@ -62,12 +63,10 @@ class ActorRef(Generic[A_co]):
     @overload
     def call(
         self, method: Callable[Concatenate[A_co, P], Coroutine[Any, Any, R]], /, *args: P.args, **kwargs: P.kwargs
-    ) -> Coroutine[Any, Any, R]: ...
+    ) -> Either[R]: ...
     @overload
-    def call(
-        self, method: Callable[Concatenate[A_co, P], R], /, *args: P.args, **kwargs: P.kwargs
-    ) -> Coroutine[Any, Any, R]: ...
-    def call(self, method: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Coroutine[Any, Any, Any]:
+    def call(self, method: Callable[Concatenate[A_co, P], R], /, *args: P.args, **kwargs: P.kwargs) -> Either[R]: ...
+    def call(self, method: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Either[Any]:
         """Sends a message and waits for its reply: `await Cart.ref("alice").call(Cart.add, "mug", 2)`.
 
         Raises `ActorRejectedError`, which is a `Reject`. After `TimeoutError` the message may still take effect.
@@ -79,9 +78,7 @@ class ActorRef(Generic[A_co]):
 
         return either(self._app, call)
 
-    def send(
-        self, method: Callable[Concatenate[A_co, P], Any], /, *args: P.args, **kwargs: P.kwargs
-    ) -> Coroutine[Any, Any, None]:
+    def send(self, method: Callable[Concatenate[A_co, P], Any], /, *args: P.args, **kwargs: P.kwargs) -> Either[None]:
         """Sends a message. When it returns, the message is durable. An actor's method sends it with its commit."""
         if not self._idempotency_key and send_with_turn(
             self._app, lambda: [op_for(self.method(method), args, kwargs, NO_OPTIONS).op]
@@ -94,7 +91,7 @@ class ActorRef(Generic[A_co]):
         """A target for a workflow or another actor: `ctx.send(Cart.ref(key).method(Cart.add), "mug", 1)`."""
         return ActorMethod(self.kind, self.key, self._definition.method(method))
 
-    def state(self: ActorRef[_HasState[S]]) -> Coroutine[Any, Any, S]:
+    def state(self: ActorRef[_HasState[S]]) -> Either[S]:
         """The state after the last turn. Needs no worker. Raises `NotFoundError` if there is no such actor."""
 
         async def read(caller: Caller) -> Any:
@@ -105,22 +102,22 @@ class ActorRef(Generic[A_co]):
 
         return either(self._app, read)
 
-    def info(self) -> Coroutine[Any, Any, ActorInfo]:
+    def info(self) -> Either[ActorInfo]:
         """The status, the timers, the number of waiting messages, and the state as JSON."""
         return either(self._app, lambda caller: caller.read(ActorInfo, self._path()))
 
-    def resume(self, skip: bool = False) -> Coroutine[Any, Any, None]:
+    def resume(self, skip: bool = False) -> Either[None]:
         """Lets a blocked actor go on. `skip` drops the message that has blocked it."""
         return self._change("POST", self._path("resume"), {"skip": skip})
 
-    def delete(self) -> Coroutine[Any, Any, None]:
+    def delete(self) -> Either[None]:
         """Erases the state, the waiting messages and the timers."""
         return self._change("DELETE", self._path())
 
     def _path(self, *parts: str) -> str:
         return path_of("actors", self.kind, self.key, *parts)
 
-    def _change(self, method: str, path: str, body: dict[str, Any] | None = None) -> Coroutine[Any, Any, None]:
+    def _change(self, method: str, path: str, body: dict[str, Any] | None = None) -> Either[None]:
         async def write(caller: Caller) -> None:
             await caller.write(object, method, path, body)
 

@@ -12,6 +12,7 @@ from typing_extensions import TypedDict, Unpack
 from ..errors import VersionMismatchError
 from ..transport.http import Caller, conditions, encode
 from ..types import DocumentInfo, Json, Page, QueueInfo, ScheduleInfo, TaskInfo, TaskStatus
+from ..values.either import may_block
 from ..values.spans import Span, span_text
 
 BATCH_DOCUMENTS = 500
@@ -23,9 +24,11 @@ class Tasks:
     def __init__(self, caller: Caller) -> None:
         self._caller = caller
 
+    @may_block
     async def get(self, task_id: str) -> TaskInfo:
         return await self._caller.read(TaskInfo, f"/v1/tasks/{quote(task_id, safe='')}")
 
+    @may_block
     async def list(
         self,
         *,
@@ -38,14 +41,17 @@ class Tasks:
         params = {"queue": queue, "status": status, "limit": limit, "starting_after": starting_after}
         return await self._caller.read(Page[TaskInfo], "/v1/tasks", params)
 
+    @may_block
     async def cancel(self, task_id: str) -> TaskInfo:
         """The task starts no more. If it runs, its worker stops it when it extends the lease."""
         return await self._caller.write(TaskInfo, "POST", f"/v1/tasks/{quote(task_id, safe='')}/cancel")
 
+    @may_block
     async def retry(self, task_id: str) -> TaskInfo:
         """Runs a failed task again, with all its attempts."""
         return await self._caller.write(TaskInfo, "POST", f"/v1/tasks/{quote(task_id, safe='')}/retry")
 
+    @may_block
     async def delete(self, task_id: str) -> None:
         """Deletes a task that has ended, with its result."""
         await self._caller.write(object, "DELETE", f"/v1/tasks/{quote(task_id, safe='')}")
@@ -70,22 +76,27 @@ class Queues:
     def __init__(self, caller: Caller) -> None:
         self._caller = caller
 
+    @may_block
     async def get(self, queue: str) -> QueueInfo:
         return await self._caller.read(QueueInfo, f"/v1/queues/{quote(queue, safe='')}")
 
+    @may_block
     async def list(self, *, limit: int = 20, starting_after: str | None = None) -> Page[QueueInfo]:
         """Sorted by name."""
         params = {"limit": limit, "starting_after": starting_after}
         return await self._caller.read(Page[QueueInfo], "/v1/queues", params)
 
+    @may_block
     async def purge(self, queue: str) -> None:
         """Cancels all tasks that wait. The cluster goes on with that after this has returned."""
         await self._caller.write(object, "POST", f"/v1/queues/{quote(queue, safe='')}/purge")
 
+    @may_block
     async def retry_failed(self, queue: str) -> None:
         """Runs all failed tasks again. The cluster goes on with that after this has returned."""
         await self._caller.write(object, "POST", f"/v1/queues/{quote(queue, safe='')}/retry-failed")
 
+    @may_block
     async def configure(self, queue: str, **changes: Unpack[QueueSettings]) -> QueueInfo:
         """Changes some settings, and keeps the others. The answer has no counts."""
         wanted: dict[str, Any] = dict(changes)
@@ -110,26 +121,33 @@ class Schedules:
     def __init__(self, caller: Caller) -> None:
         self._caller = caller
 
+    @may_block
     async def put(self, name: str, schedule: Mapping[str, Any]) -> ScheduleInfo:
         """Creates or replaces a schedule: `{"cron": "0 3 * * *", "task": {"queue": …, "payload": …}}`."""
         return await self._caller.write(ScheduleInfo, "PUT", self._path(name), schedule)
 
+    @may_block
     async def get(self, name: str) -> ScheduleInfo:
         return await self._caller.read(ScheduleInfo, self._path(name))
 
+    @may_block
     async def list(self, *, limit: int = 20, starting_after: str | None = None) -> Page[ScheduleInfo]:
         params = {"limit": limit, "starting_after": starting_after}
         return await self._caller.read(Page[ScheduleInfo], "/v1/schedules", params)
 
+    @may_block
     async def delete(self, name: str) -> None:
         await self._caller.write(object, "DELETE", self._path(name))
 
+    @may_block
     async def pause(self, name: str) -> ScheduleInfo:
         return await self._caller.write(ScheduleInfo, "POST", f"{self._path(name)}/pause")
 
+    @may_block
     async def resume(self, name: str) -> ScheduleInfo:
         return await self._caller.write(ScheduleInfo, "POST", f"{self._path(name)}/resume")
 
+    @may_block
     async def trigger(self, name: str) -> ScheduleInfo:
         """Creates a task now. `last_task_id` of the answer names it."""
         return await self._caller.write(ScheduleInfo, "POST", f"{self._path(name)}/trigger")

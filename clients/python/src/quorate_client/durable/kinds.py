@@ -13,6 +13,7 @@ from ..tasks.result import has_loop
 from ..tasks.task import TaskApp
 from ..transport.client import Client
 from ..transport.http import Caller, run_blocking
+from ..values.either import Either
 
 T = TypeVar("T")
 
@@ -63,25 +64,21 @@ def path_of(*parts: str) -> str:
     return "/v1/" + "/".join(quote(part, safe="") for part in parts)
 
 
-def either(app: Client, request: Callable[[Caller], Coroutine[Any, Any, T]]) -> Coroutine[Any, Any, T]:
+def either(app: Client, request: Callable[[Caller], Coroutine[Any, Any, T]]) -> Either[T]:
     """Returns the request to be awaited. In code without an event loop it blocks, and returns the answer itself."""
-    if has_loop():
-        return request(app.caller)
-    return cast("Coroutine[Any, Any, T]", run_blocking(request(app.sync.caller)))
+    return cast("Either[T]", request(app.caller) if has_loop() else run_blocking(request(app.sync.caller)))
 
 
-def at_once(answer: T) -> Coroutine[Any, Any, T]:
+def at_once(answer: T) -> Either[T]:
     """Like `either`, without a request."""
 
     async def answered() -> T:
         return answer
 
-    return answered() if has_loop() else cast("Coroutine[Any, Any, T]", answer)
+    return cast("Either[T]", answered() if has_loop() else answer)
 
 
-def after_commit(
-    app: Client, request: Callable[[Caller], Coroutine[Any, Any, object]], answer: T
-) -> Coroutine[Any, Any, T]:
+def after_commit(app: Client, request: Callable[[Caller], Coroutine[Any, Any, object]], answer: T) -> Either[T]:
     """Like `either`, for a write whose answer is known. Like `delay()`, it waits for an open transaction of Django."""
 
     async def send(caller: Caller) -> T:
@@ -92,5 +89,5 @@ def after_commit(
         run_blocking(send(app.sync.caller))
 
     if not has_loop() and framework.current.after_commit(send_later):
-        return cast("Coroutine[Any, Any, T]", answer)
+        return cast("Either[T]", answer)
     return either(app, send)

@@ -57,7 +57,7 @@ def op_for(target: object, args: Sequence[Any], kwargs: Mapping[str, Any], optio
 
 def task_op(signature: Signature[Any]) -> dict[str, Any]:
     """Raises `TypeError` or `ValueError`, as `op_for` does."""
-    body = json.loads(signature.encode(traced=True))
+    body = json.loads(signature.request(traced=True))
     check_size(f"the call of `{signature.name}`", body["payload"], limit_of(signature.app))
     return {"op": "child", "task": body}
 

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import time
 import warnings
-from collections.abc import Awaitable, Generator, Iterator, Mapping
+from collections.abc import Generator, Iterator, Mapping
 from typing import Any, Generic, Protocol, TypeVar, cast
 from weakref import WeakKeyDictionary
 
@@ -16,10 +16,12 @@ from ..transport.client import Client
 from ..transport.http import AsyncIO, Caller, prefer, run_blocking
 from ..transport.overload import outlasting_overload
 from ..types import TaskInfo, TaskStatus
+from ..values.either import Either
 from ..values.envelopes import opened
 from ..values.parameters import Parameters
 from . import subtasks
 from .names import find
+from .status import must_be_called
 
 R = TypeVar("R")
 
@@ -92,16 +94,14 @@ class AsyncResult(Generic[R]):
             self._id = (yield from self._sending.__await__())["id"]
         return self
 
-    def get(self, timeout: float | None = None) -> Awaitable[R]:
+    def get(self, timeout: float | None = None) -> Either[R]:
         """Waits for the end of the task and returns its result: `await result.get(timeout=10)`.
 
         Raises `TaskFailedError`, `TaskCancelledError`, or `TimeoutError` after `timeout` seconds. In code without an
         event loop it blocks and returns the result itself, as in Celery. `wait` does the same with the right type.
         """
         self._awaited = True
-        if has_loop():
-            return self._get(timeout)
-        return cast(Awaitable[R], self.wait(timeout))
+        return cast("Either[R]", self._get(timeout) if has_loop() else self.wait(timeout))
 
     async def _get(self, timeout: float | None) -> R:
         await self
@@ -125,6 +125,7 @@ class AsyncResult(Generic[R]):
             parameters = function.parameters if function else None
         return cast(R, parameters.load_result(task.get("result")) if parameters else task.get("result"))
 
+    @must_be_called
     def status(self) -> Any:
         """The present status, such as `"queued"` or `"succeeded"`. In asynchronous code, await it."""
         self._awaited = True

@@ -28,6 +28,7 @@ class Schedule:
                 raise TypeError(f"the task of a schedule cannot have `{name}`")
         signature.encode()  # raises an error now, and not when a worker starts
         body: dict[str, Any] = {"task": signature.body()}
+        body["task"]["payload"] |= signature.marks()
         limits.check_fields(body["task"])
         if isinstance(options.get("expires"), datetime):
             raise ValueError("`expires` of a schedule must be a duration: it counts from each of its times")

@@ -88,11 +88,15 @@ class Signature(Generic[R]):
 
     def request(self, *, traced: bool) -> bytes:
         """Like `encode`, for a request that sends the task."""
+        return self._encode(traced, self.marks())
+
+    def marks(self) -> dict[str, Any]:
+        """The members of the payload that tell the worker about the options of this call."""
         retries = self.options.get("retries")
         function = find(self.app.functions, self.name) if retries else None
         declared = function.options.get("retries") if function else None
         is_raised = retries is not None and declared is not None and retries > declared
-        return self._encode(traced, {OWN_RETRIES: True} if is_raised else {})
+        return {OWN_RETRIES: True} if is_raised else {}
 
     def with_use(self, use: Use) -> Signature[R]:
         """The same call, with another form of the models in its arguments."""

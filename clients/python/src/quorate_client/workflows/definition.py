@@ -21,6 +21,7 @@ from ..durable.values import LARGE_BYTES_MAX, bound_parameters, check_size, limi
 from ..tasks.repeats import in_any_form
 from ..transport.http import Caller, conditions, encode, fresh_key
 from ..values.codecs import plain
+from ..values.either import Either
 from ..values.spans import Span, span_text
 from . import starts
 from .context import Workflow
@@ -42,7 +43,7 @@ class _Takes(Protocol[Unpack[Ts], T_co]):
     def function(self) -> Callable[[Workflow, Unpack[Ts]], Coroutine[Any, Any, T_co]]: ...
 
 
-_Started = Coroutine[Any, Any, Handle[T]]
+_Started = Either[Handle[T]]
 
 
 class WorkflowDecorator(Protocol):

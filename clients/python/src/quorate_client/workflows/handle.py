@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Coroutine
 from typing import Any, Generic, TypeVar, cast
 
 from ..durable.call_options import NO_OPTIONS
@@ -20,6 +19,7 @@ from ..transport.client import Client
 from ..transport.http import Caller, conditions, decode, encode, prefer, run_blocking
 from ..types import Json
 from ..values.codecs import plain
+from ..values.either import Either
 from ..values.envelopes import sealed
 from ..values.parameters import Parameters
 from ..values.spans import Span, time_left
@@ -38,7 +38,7 @@ class Handle(Generic[R]):
         self._parameters = parameters
         self._path = path_of("workflows", kind, key)
 
-    def get(self, timeout: float | None = None) -> Coroutine[Any, Any, R]:
+    def get(self, timeout: float | None = None) -> Either[R]:
         """Waits for the end of the run, and returns its result. A blocked run has not ended.
 
         Raises `WorkflowFailedError`, `WorkflowCancelledError`, or `TimeoutError` after `timeout` seconds.
@@ -49,11 +49,11 @@ class Handle(Generic[R]):
         """`get` with the right type for code without an event loop."""
         return run_blocking(self._result(self._app.sync.caller, timeout))
 
-    def info(self) -> Coroutine[Any, Any, WorkflowInfo]:
+    def info(self) -> Either[WorkflowInfo]:
         """The status, the progress, and the open waits."""
         return either(self._app, lambda caller: caller.read(WorkflowInfo, self._path))
 
-    def journal(self) -> Coroutine[Any, Any, list[Entry]]:
+    def journal(self) -> Either[list[Entry]]:
         """All entries. The first one also has `run`, with the input and the version that `replay` needs."""
         return either(self._app, self._journal)
 
@@ -64,7 +64,7 @@ class Handle(Generic[R]):
         """
         return Output(self._app, self.kind, f"{self._path}/output", after, events=events)
 
-    def signal(self, name: str, data: Json = None) -> Coroutine[Any, Any, None]:
+    def signal(self, name: str, data: Json = None) -> Either[None]:
         """Sends a signal. The run keeps it until a wait takes it. Raises `ConflictError` if the run has ended."""
         if send_with_turn(self._app, lambda: [op_for(self.inbox(name), (data,), {}, NO_OPTIONS, self._app).op]):
             return at_once(None)
@@ -82,7 +82,7 @@ class Handle(Generic[R]):
 
     def ask(
         self, name: str, data: Json = None, *, timeout: Span | None = None, idempotency_key: str | None = None
-    ) -> Coroutine[Any, Any, Any]:
+    ) -> Either[Any]:
         """Sends a question, and waits for its reply. By default `timeout` is that of the app.
 
         Raises `Reject` for a rejection, and `ConflictError` if the run ends first. After `TimeoutError` the question
@@ -107,22 +107,22 @@ class Handle(Generic[R]):
         """A target for signals from a workflow or an actor: `ctx.send(fulfil.handle(key).inbox("picked"), data)`."""
         return Inbox(self.kind, self.key, name)
 
-    def cancel(self, force: bool = False) -> Coroutine[Any, Any, None]:
+    def cancel(self, force: bool = False) -> Either[None]:
         """Has the workflow meet `Cancelled`. If it has gone on after that, a later call ends its function.
 
         With `force` the run ends at once, and no `on_failure` function runs.
         """
         return self._change("POST", "/cancel", {"force": force})
 
-    def resume(self) -> Coroutine[Any, Any, None]:
+    def resume(self) -> Either[None]:
         """Lets a blocked run go on."""
         return self._change("POST", "/resume")
 
-    def delete(self) -> Coroutine[Any, Any, None]:
+    def delete(self) -> Either[None]:
         """Erases a run that has ended. Its key is then free."""
         return self._change("DELETE", "")
 
-    def _change(self, method: str, action: str, body: dict[str, Any] | None = None) -> Coroutine[Any, Any, None]:
+    def _change(self, method: str, action: str, body: dict[str, Any] | None = None) -> Either[None]:
         async def write(caller: Caller) -> None:
             await caller.write(object, method, self._path + action, body)
 
