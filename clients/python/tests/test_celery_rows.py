@@ -9,6 +9,7 @@ import textwrap
 import uuid
 from datetime import timedelta
 
+import flask
 import httpx
 import pytest
 
@@ -102,6 +103,26 @@ def state(row):
     assert row.run(2, id=sent.id)["result"] == "done"
     with pytest.raises(NotFoundError):
         row.run(2, id="tsk_default.unknown")
+
+
+@row("self.update_state(meta=…)")
+def progress(row):
+    sent = row.task(lambda: row.run(0, meta={"done": 3})).delay()
+    sent.get(timeout=60)
+    assert row.run(1, id=sent.id) == {"done": 3}
+
+
+@row("FlaskTask")
+def app_context(row):
+    app, web = Quorate("http://127.0.0.1:1"), flask.Flask("web")
+    task = app.task(name="name")(lambda: flask.current_app.name)
+
+    async def run():
+        row.run(0, web=web)
+        async with Harness(app):
+            return await task.delay().get(timeout=60)
+
+    assert asyncio.run(run()) == "web"
 
 
 @row("result.revoke()")
