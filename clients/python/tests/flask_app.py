@@ -28,6 +28,9 @@ class Invoice(db.Model):
     id = db.Column(db.Integer, primary_key=True)
 
 
+first = db.session.get(Invoice, 100) if os.environ.get("KEEPS_OBJECT") else None
+
+
 @web.teardown_appcontext
 def closed(error):
     note("teardown", f"{current_task().args[0]} {type(error).__name__} {sorted(g)}")
@@ -66,6 +69,12 @@ async def bill_in_loop(number):
     await wait_for_async("gate")
     await asyncio.sleep(0)
     return settle(db.session, number)
+
+
+@app.task(retries=0)
+def uses_first(_):
+    db.session.add(first)
+    return first.id
 
 
 @app.task(retries=0)

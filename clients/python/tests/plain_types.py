@@ -57,4 +57,3 @@ async def awaited_calls_keep_their_types(task_id: str) -> None:
     assert_type(await ship.handle("ord_1").get(), str)
     label, task = await asyncio.gather(ship.handle("a").get(), asyncio.create_task(app.tasks.get(task_id)))
     print(label.upper(), task["status"], await asyncio.wait_for(refresh_prices.delay().get(), 10) + 1)
-    label.no_method()  # type: ignore[union-attr]

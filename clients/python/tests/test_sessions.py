@@ -49,6 +49,17 @@ def test_each_attempt_has_its_own_session_of_flask_sqlalchemy(lab, rows):
     assert {"0 NoneType ['number']", "5 ValueError ['number']", "8 ValueError ['number']"} < set(lab.notes("teardown"))
 
 
+def test_an_object_from_the_import_stays_usable_and_a_failed_task_leaves_no_row(lab, rows, monkeypatch):
+    monkeypatch.setenv("KEEPS_OBJECT", "1")
+    with contextlib.closing(sqlite3.connect(lab.folder / "db")) as db, db:
+        db.execute("insert into invoice values (100)")
+    lab.worker("--concurrency=1", module="flask_app")
+    lab.open("gate")
+    results = send(lab, "bill", (2, 3)) + send(lab, "uses_first", [0])
+    wait_for_all(results)
+    assert (results[-1].wait(timeout=60), rows()) == (100, [3, 100])
+
+
 def test_tasks_with_one_session_have_their_own_processes_or_take_turns(lab, rows):
     worker = lab.worker("--max-isolated=2", module="flask_app")
     isolated, in_turn = send(lab, "own_session", range(3)), send(lab, "in_turn", range(4))
@@ -93,7 +104,7 @@ def test_the_rule_finds_sessions_and_warns_where_it_cannot_protect_them(caplog):
     session, registry, lazy, web = Session(), scoped_session(sessionmaker()), None, None
     table = sqlite3.connect(":memory:", check_same_thread=False)
     autocommit = sqlite3.connect(":memory:", check_same_thread=False, isolation_level=None)
-    cursor = table.cursor()
+    cursor, sessions = table.cursor(), {"main": session}
 
     @functools.cache
     def cached():
@@ -150,6 +161,15 @@ def test_the_rule_finds_sessions_and_warns_where_it_cannot_protect_them(caplog):
     async def in_a_loop():
         session.commit()
 
+    @app.task
+    async def per_thread_in_a_loop():
+        registry.commit()
+
+    @app.task
+    def sends_a_task():
+        alone.delay(counts.get("runs"))
+        sessions["main"].commit()
+
     @app.task(isolated=False)
     def chosen():
         session.commit()
@@ -161,7 +181,13 @@ def test_the_rule_finds_sessions_and_warns_where_it_cannot_protect_them(caplog):
         placement = Placement(app.functions, can_isolate=True)
         in_turn = {name for name, task in app.functions.items() if isinstance(placement.turn_of(task), asyncio.Lock)}
         assert placement.isolated == {"alone"}
-        assert placement.shared == set(app.functions) - {"alone", "in_a_loop"}
-        assert in_turn == warned("one at a time") == {"beside_a_lock", "with_cursor", "opens_it_once", "from_cache"}
-        assert warned("each other's rows") == {"waits_for_a_queue", "waits_for_a_task", "in_a_loop"}
+        assert placement.shared == set(app.functions) - {"alone", "in_a_loop", "per_thread_in_a_loop"}
+        assert in_turn == warned("one at a time")
+        assert in_turn == {"beside_a_lock", "with_cursor", "opens_it_once", "from_cache", "sends_a_task"}
+        assert warned("each other's rows") == {
+            "waits_for_a_queue",
+            "waits_for_a_task",
+            "in_a_loop",
+            "per_thread_in_a_loop",
+        }
         assert isinstance(Placement(app.functions, can_isolate=False).turn_of(alone), asyncio.Lock)

@@ -9,9 +9,12 @@ from __future__ import annotations
 import contextlib
 import logging
 import sys
+import threading
 from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from typing import Any
+
+from ..tasks.result import has_loop
 
 log = logging.getLogger("quorate.worker")
 
@@ -20,7 +23,30 @@ def own_app_context() -> AbstractContextManager[None]:
     """Enter it in the thread or the asyncio task of the function."""
     # Before Flask 2.2, which has brought this name, sessions belonged to threads.
     current = getattr(sys.modules.get("flask.globals"), "app_ctx", None)
-    return _pushed(current) if current else contextlib.nullcontext()
+    if not current:
+        return contextlib.nullcontext()
+    is_alone = threading.current_thread() is threading.main_thread() and not has_loop()
+    if is_alone and (session := _session_with_objects(current.app)):
+        return _rolled_back(session)
+    return _pushed(current)
+
+
+def _session_with_objects(web: Any) -> Any:
+    """The session of the import, if the program keeps objects from it. They would not work with another session."""
+    registry = getattr(getattr(web.extensions.get("sqlalchemy"), "session", None), "registry", None)
+    return registry() if registry is not None and registry.has() and registry().identity_map else None
+
+
+@contextlib.contextmanager
+def _rolled_back(session: Any) -> Iterator[None]:
+    """The process runs one attempt at a time. The next one must not commit the rest of this one."""
+    try:
+        yield
+    finally:
+        try:
+            session.rollback()
+        except Exception:
+            log.exception("the session of Flask-SQLAlchemy cannot be rolled back")
 
 
 @contextlib.contextmanager

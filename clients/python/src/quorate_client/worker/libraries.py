@@ -14,7 +14,7 @@ import sys
 import threading
 import types
 from collections import abc
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -55,19 +55,39 @@ _ITEMS_MAX = 100
 
 def state_of(value: Any, is_own: Callable[[object], bool]) -> State:
     """`is_own` tells the program's modules from libraries. It looks only at types, so no lazy object is loaded."""
-    if type(value) in (dict, list, tuple):
-        items = itertools.islice(value.values() if type(value) is dict else value, _ITEMS_MAX)
-        return max((_of_object(item, is_own) for item in items), default=State.NONE)
-    return _of_object(value, is_own)
+    return max((_of_object(item, is_own) for item in _items(value)), default=State.NONE)
 
 
-def is_session(value: Any, is_own: Callable[[object], bool]) -> bool:
+def has_session(value: Any, is_own: Callable[[object], bool]) -> bool:
     """True for a library's object with one transaction, such as a connection, its cursor, or a session of an ORM."""
+    return any(_is_session(item, is_own) for item in _items(value))
+
+
+def has_session_per_thread(value: Any) -> bool:
+    """True for SQLAlchemy's usual `scoped_session`. All `async def` functions of a process get the same session."""
+    is_scoped = type(value).__name__ == "scoped_session"
+    return is_scoped and type(vars(value).get("registry")).__name__ == "ThreadLocalRegistry"
+
+
+def names_in_cached(value: Any, is_own: Callable[[object], bool]) -> tuple[str, ...]:
+    """The names in a cached function of the program that has no parameters, and so makes one object for all tasks."""
+    code = getattr(value.__wrapped__, "__code__", None) if type(value) is _CACHED else None
+    return () if code is None or code.co_argcount or not is_own(value.__wrapped__.__module__) else code.co_names
+
+
+def _items(value: Any) -> Iterable[Any]:
+    """The first items of a container, or else the value itself."""
+    if type(value) in (dict, list, tuple):
+        return itertools.islice(value.values() if type(value) is dict else value, _ITEMS_MAX)
+    return [value]
+
+
+def _is_session(value: Any, is_own: Callable[[object], bool]) -> bool:
     if type(value) is contextvars.ContextVar:
         value = value.get(None)
     kind = _library_base(type(value), is_own)
     if hasattr(kind, "fetchone") and hasattr(kind, "connection"):
-        return is_session(value.connection, is_own)
+        return _is_session(value.connection, is_own)
     # These have one session for each thread or asyncio task.
     is_registry = kind.__name__.endswith("scoped_session") or kind.__module__.startswith(("peewee", "playhouse"))
     if is_registry or not (hasattr(kind, "commit") and hasattr(kind, "rollback")):
@@ -77,12 +97,6 @@ def is_session(value: Any, is_own: Callable[[object], bool]) -> bool:
             return False
         return getattr(value, "autocommit", False) is not True
     return False
-
-
-def names_in_cached(value: Any, is_own: Callable[[object], bool]) -> tuple[str, ...]:
-    """The names in a cached function of the program that has no parameters, and so makes one object for all tasks."""
-    code = getattr(value.__wrapped__, "__code__", None) if type(value) is _CACHED else None
-    return () if code is None or code.co_argcount or not is_own(value.__wrapped__.__module__) else code.co_names
 
 
 def _of_object(value: Any, is_own: Callable[[object], bool]) -> State:

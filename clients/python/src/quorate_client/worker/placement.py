@@ -19,8 +19,6 @@ from .sharing import Needs, needs_of
 
 log = logging.getLogger("quorate.worker")
 
-_CHOICE = "Choose with isolated=True or isolated=False"
-
 
 class Placement:
     def __init__(self, functions: Mapping[str, Task[..., Any, Any]], *, can_isolate: bool) -> None:
@@ -53,14 +51,13 @@ class Placement:
         has_session = is_plain and needs.session is not None
         if needs.shared and not has_timeout:
             self.shared.add(name)
-            log.info(
-                "`%s` runs in a shared process, because it uses `%s`; isolated= overrides that", name, needs.shared
-            )
+            text = "`%s` runs in a shared process, because it uses `%s`; isolated= overrides that"
+            log.info(text, name, needs.shared)
         elif needs.unknown and not has_timeout and not has_session:
             self.shared.add(name)
             level = logging.WARNING if is_plain else logging.INFO
-            text = "`%s` runs in a shared process, because it uses `%s`, which may or may not be made for sharing. %s"
-            log.log(level, text, name, needs.unknown, _CHOICE)
+            text = "`%s` runs in a shared process, because it uses `%s`, which may not be made for that; set isolated="
+            log.log(level, text, name, needs.unknown)
         elif is_plain:
             if has_session:
                 self.isolated.add(name)

@@ -21,7 +21,7 @@ from collections.abc import Hashable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from ..tasks.task import Task
-from .libraries import State, is_session, names_in_cached, state_of
+from .libraries import State, has_session, has_session_per_thread, names_in_cached, state_of
 
 _CONTAINERS = (abc.MutableMapping, abc.MutableSequence, abc.MutableSet)
 _CHANGING_METHODS = {
@@ -50,6 +50,7 @@ class _Kind(enum.Enum):
     UNKNOWN = enum.auto()
     COPY = enum.auto()
     SESSION = enum.auto()
+    THREAD_SESSION = enum.auto()
     LAZY_SESSION = enum.auto()
     """The code seems to open a session on its first use, and to keep it."""
 
@@ -65,8 +66,8 @@ class _Use(NamedTuple):
 
 class _Code(NamedTuple):
     uses: list[_Use]
-    attributes: set[str]
-    """The names after a dot."""
+    methods: set[str]
+    """The names of the methods that it calls."""
     callees: list[tuple[Any, Any]]
     """Functions, each with its `self`."""
 
@@ -110,21 +111,22 @@ def needs_of(tasks: Mapping[str, Task[..., Any, Any]]) -> dict[str, Needs]:
     codes = {name: list(reader.reachable_code(task.function)) for name, task in tasks.items()}
     uses = (use for found in codes.values() for code in found for use in code.uses)
     changed = {use.key for use in uses if use.kind is _Kind.CHANGE}
-    return {name: _needs(found, changed) for name, found in codes.items()}
+    return {name: _needs(found, changed, is_async=tasks[name].is_async) for name, found in codes.items()}
 
 
-def _needs(codes: list[_Code], changed: set[Hashable]) -> Needs:
+def _needs(codes: list[_Code], changed: set[Hashable], *, is_async: bool) -> Needs:
     uses = [use for code in codes for use in code.uses]
-    attributes = {name for code in codes for name in code.attributes}
+    methods = {name for code in codes for name in code.methods}
     first = {use.kind: use.text for use in reversed(uses)}
-    lazy_session = first.get(_Kind.LAZY_SESSION) if attributes & {"commit", "rollback"} else None
-    sends = attributes & {"delay", "apply_async", "send_task", "enqueue_all", "start"}
+    lazy_session = first.get(_Kind.LAZY_SESSION) if methods & {"commit", "rollback"} else None
+    thread_session = first.get(_Kind.THREAD_SESSION) if is_async else None
+    sends = methods & {"delay", "apply_async", "send_task", "enqueue_all", "start"}
     return Needs(
         shared=next((use.text for use in uses if use.key in changed), None),
         unknown=first.get(_Kind.UNKNOWN),
         copied=first.get(_Kind.COPY),
-        session=first.get(_Kind.SESSION, lazy_session),
-        may_wait=_Kind.WAIT in first or bool(sends and attributes & {"get", "wait", "ready", "status"}),
+        session=first.get(_Kind.SESSION) or lazy_session or thread_session,
+        may_wait=_Kind.WAIT in first or bool(sends and methods & {"get", "wait", "ready", "status"}),
     )
 
 
@@ -167,8 +169,8 @@ class _Reader:
         for node in _nodes(function):
             if isinstance(node, ast.With | ast.AsyncWith) and self._takes_lock(node, names):
                 guarded.update(ast.walk(node))
-            if isinstance(node, ast.Attribute):
-                code.attributes.add(node.attr)
+            if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and not _is_lookup(node):
+                code.methods.add(node.func.attr)
             if isinstance(node, ast.Name | ast.Attribute) and (found := self._resolve(node, names)):
                 text = ast.unparse(node)
                 code.uses.append(_Use(found.key, text, _Kind.READ if isinstance(node.ctx, ast.Load) else _Kind.CHANGE))
@@ -192,8 +194,10 @@ class _Reader:
                 yield _Kind.WAIT
             return
         yield _KINDS[state_of(value, self._is_own)]
-        if not is_guarded and is_session(value, self._is_own):
+        if not is_guarded and has_session(value, self._is_own):
             yield _Kind.SESSION
+        if not is_guarded and has_session_per_thread(value):
+            yield _Kind.THREAD_SESSION
         if not is_guarded and any(map(_OPENS_SESSION.search, names_in_cached(value, self._is_own))):
             yield _Kind.LAZY_SESSION
 
@@ -266,6 +270,13 @@ def _changed_in_place(node: ast.AST) -> ast.AST | None:
                 target = target.value
             return target
     return None
+
+
+def _is_lookup(call: ast.Call) -> bool:
+    """Tells `prices.get("mug")` from `result.get()`, `result.get(10)` and `result.get(timeout=10)`."""
+    if not call.args or getattr(call.func, "attr", None) != "get":
+        return False
+    return not (isinstance(call.args[0], ast.Constant) and isinstance(call.args[0].value, int | float))
 
 
 def _opened_session(node: ast.AST) -> ast.AST | None:
