@@ -15,8 +15,8 @@ from flask.globals import app_ctx
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
 from conftest import wait_until
-from quorate_client import Quorate
-from quorate_client.worker.placement import Placement
+from quorate_client import Actor, Quorate
+from quorate_client.worker.placement import Placement, warn_about_sessions
 
 
 @pytest.fixture
@@ -191,3 +191,27 @@ def test_the_rule_finds_sessions_and_warns_where_it_cannot_protect_them(caplog):
             "per_thread_in_a_loop",
         }
         assert isinstance(Placement(app.functions, can_isolate=False).turn_of(alone), asyncio.Lock)
+
+
+def test_sessions_in_steps_and_actors_get_a_warning(caplog):
+    app, session = Quorate(), Session()
+
+    @app.task
+    def save():
+        session.commit()
+
+    @app.workflow
+    async def as_step(ctx):
+        await ctx.step(save)
+
+    @app.workflow
+    async def as_child(ctx):
+        await ctx.call(save)
+
+    @app.actor
+    class Cart(Actor[None]):
+        def add(self):
+            session.commit()
+
+    warn_about_sessions(app.kinds)
+    assert [record.args for record in caplog.records] == [("as_step", "session"), ("Cart.add", "session")]

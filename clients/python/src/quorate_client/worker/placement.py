@@ -14,7 +14,10 @@ from collections.abc import Mapping
 from contextlib import AbstractAsyncContextManager
 from typing import Any
 
+from ..actors.actor_class import ActorDef
+from ..durable.kinds import Kind
 from ..tasks.task import Task
+from ..workflows.definition import WorkflowDef
 from .sharing import Needs, needs_of
 
 log = logging.getLogger("quorate.worker")
@@ -75,3 +78,17 @@ class Placement:
             effect = "its tasks run one at a time"
         text = "`%s` shares the database session `%s`, so %s. Open the session inside of the function, or set isolated="
         log.warning(text, name, needs.session, effect)
+
+
+def warn_about_sessions(kinds: Mapping[str, Kind]) -> None:
+    """Steps and the methods of actors always share a process, and cannot take turns."""
+    functions: dict[str, Task[..., Any, Any]] = {}
+    for kind in kinds.values():
+        if isinstance(kind, ActorDef):
+            functions |= {method.task.name: method.task for method in kind.methods.values()}
+        elif isinstance(kind, WorkflowDef):
+            functions[kind.name] = Task(kind.app, kind.function, kind.name, {})
+    for name, needs in needs_of(functions).items():
+        if needs.session:
+            text = "the runs of `%s` may share the database session `%s`; open it inside of each step or method"
+            log.warning(text, name, needs.session)

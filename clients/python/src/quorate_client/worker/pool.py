@@ -28,7 +28,7 @@ from ..tasks.task import Task
 from .functions import Failed, HandedBack, Outcome
 from .launch import Launcher
 from .leased import Leased
-from .placement import Placement
+from .placement import Placement, warn_about_sessions
 from .process import EXIT_SECONDS, STOP_SECONDS, NotStarted, Process, Suspect
 from .runner import limits_concurrency
 from .sharing import shared_variables as shared_variables
@@ -74,6 +74,7 @@ class Pool:
         self._crashing: set[str] = set()
         """The functions that were running in a shared process when it died."""
         self._placement = Placement(app.functions, can_isolate=limits.isolated > 0)
+        warn_about_sessions(app.kinds)
         self._changed = asyncio.Event()
         self._checking: asyncio.Task[None] | None = None
 

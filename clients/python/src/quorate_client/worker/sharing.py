@@ -182,7 +182,7 @@ class _Reader:
             changed = _changed_in_place(node)
             if changed and (found := self._resolve(changed, names)) and issubclass(type(found.value), _CONTAINERS):
                 code.uses.append(_Use(id(found.value), ast.unparse(changed), _Kind.CHANGE))
-            called = self._resolve(node.func, names) if isinstance(node, ast.Call) else None
+            called = self._resolve(_callee(node), names) if isinstance(node, ast.Call) else None
             if called and type(called.value) is Task:
                 code.callees.extend(self._functions_in(called.value.function, None))
         return code
@@ -270,6 +270,11 @@ def _changed_in_place(node: ast.AST) -> ast.AST | None:
                 target = target.value
             return target
     return None
+
+
+def _callee(call: ast.Call) -> ast.AST:
+    """The `f` of `f()` and of `ctx.step(f)`."""
+    return call.args[0] if call.args and getattr(call.func, "attr", None) == "step" else call.func
 
 
 def _is_lookup(call: ast.Call) -> bool:
