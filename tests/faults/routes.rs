@@ -51,6 +51,8 @@ enum Of {
     Fulfilled,
     /// An order that is paid outside the gateway.
     Due,
+    /// Such an order with one payment.
+    Paid,
     /// Such an order whose customer is owed money.
     Owing,
     Authorized,
@@ -80,6 +82,8 @@ const TABLE: &[Line] = &[
     ("POST /v1/orders/{id}/returns", Of::Fulfilled, "{}", 200),
     ("POST /v1/orders/{id}/refunds", Of::Confirmed, "{}", 200),
     ("POST /v1/orders/{id}/payments", Of::Due, TRANSFER, 200),
+    ("DELETE /v1/orders/{id}/payments/{payment}", Of::Paid, "", 200),
+    ("POST /v1/orders/{id}/credits", Of::Due, TRANSFER, 200),
     ("POST /v1/orders/{id}/resolve", Of::Owing, r#"{"action": "refunded_outside"}"#, 200),
     ("DELETE /v1/orders/{id}/fulfillments/{fulfillment}", Of::Fulfilled, "", 200),
     ("POST /v1/payments", Of::Nothing, PAYMENT, 201),
@@ -121,9 +125,11 @@ const TABLE: &[Line] = &[
     // These nodes ask for no tokens. `tests/deploy/hosts` covers the success cases.
     ("PUT /admin/v1/tokens/{name}", Of::Nothing, r#"{"role": "read", "sha256": ""}"#, 409),
     ("DELETE /admin/v1/tokens/{name}", Of::Nothing, "", 404),
+    ("DELETE /admin/v1/tokens/{name}/suspension", Of::Nothing, "", 404),
     ("POST /admin/v1/backup", Of::Nothing, "{}", 200),
     // The body is not a backup. `backup.rs` covers the success case.
     ("POST /admin/v1/restore", Of::Nothing, "{}", 415),
+    ("DELETE /admin/v1/restore/differences/{key}", Of::Nothing, "", 200),
     ("GET /admin/v1/entities/{type}/{id}", Of::Confirmed, "", 200),
     ("POST /admin/v1/entities/{type}/{id}/stop", Of::Confirmed, "{}", 200),
     ("POST /admin/v1/entities/{type}/{id}/resume", Of::Confirmed, "{}", 200),
@@ -256,6 +262,8 @@ impl<'a> Clients<'a> {
         let path = template.replace("{id}", &id).replace("{sku}", "mug").replace("{type}", "order");
         let path = path.replace("{code}", "no-quorum").replace("{file}", "swagger-ui.css").replace("{name}", "nobody");
         let path = path.replace("{fulfillment}", &format!("{}_1", id.replace("ord_", "ful_")));
+        let path =
+            path.replace("{payment}", &format!("{}_1", id.replace("ord_", "rcp_"))).replace("{key}", "gateway.kind");
         // Any other parameter has its own name as its value.
         path.replace("{receipt}", "0-1-1-00000000").replace("{shard}", "0").replace(['{', '}'], "")
     }
@@ -292,9 +300,9 @@ impl<'a> Clients<'a> {
                 id
             }
             Of::Due => self.make("/v1/orders", INVOICE).await,
-            Of::Owing => {
+            Of::Paid | Of::Owing => {
                 let id = self.make("/v1/orders", INVOICE).await;
-                for action in ["payments", "refunds"] {
+                for action in ["payments"].into_iter().chain((of == Of::Owing).then_some("refunds")) {
                     let route = format!("POST /v1/orders/{{id}}/{action}");
                     self.send(&route, &format!("/v1/orders/{id}/{action}"), TRANSFER, 200, None).await;
                 }

@@ -26,9 +26,7 @@ async fn takes_effect(feature: Feature, node: &Node) -> bool {
         | Feature::BackupOutcomes
         | Feature::Accounts
         | Feature::WorkLists
-        | Feature::QueuedBaskets
-        | Feature::SkippedWorkflows
-        | Feature::ReturnedRate => node.cluster.supports(feature),
+        | Feature::QueuedBaskets => node.cluster.supports(feature),
     }
 }
 

@@ -3,6 +3,7 @@
 mod orders;
 mod runs;
 mod stock;
+mod tokens;
 mod upkeep;
 mod work;
 mod work_lists;

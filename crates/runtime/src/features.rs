@@ -43,12 +43,10 @@ features! {
     RestoreBesideFeed = 6, "a restore into a cluster whose feed is set";
     SuspendedTokens = 6, "the suspension of restored tokens";
     RestoredSettings = 6, "the comparison of a backup's settings";
-    BackupOutcomes = 6, "the record of scheduled backups";
+    BackupOutcomes = 6, "the record of backups and certificates";
     Accounts = 6, "credits, undone payments and the account of an order";
     WorkLists = 6, "the lists of unpaid orders and of orders to ship";
     QueuedBaskets = 6, "backorders that hold or queue every line";
-    SkippedWorkflows = 6, "a schedule that skips an open workflow";
-    ReturnedRate = 6, "the return of a queue's rate with a task";
 }
 
 /// Some members are not known to have a feature.

@@ -32,7 +32,7 @@ declare! {
     /// Time from an HTTP request to its response.
     pub const HTTP_REQUEST_SECONDS: &str = "quorate_http_request_seconds", histogram(route);
     /// HTTP requests that were refused for lack of access rights.
-    /// `reason` is `no_token`, `unknown_token`, `role`, `scope` or `not_local`.
+    /// `reason` is `no_token`, `unknown_token`, `suspended`, `role`, `scope` or `not_local`.
     /// See docs/operate/security.md#access-tokens.
     pub const HTTP_REFUSED: &str = "quorate_http_refused_total", counter(reason);
 
@@ -197,7 +197,8 @@ declare! {
     pub const REPLICAS_DISPUTED: &str = "quorate_replicas_disputed", gauge();
     /// Wrong replicas on this node whose data was replaced by a correct copy.
     pub const REPLICAS_REFILLED: &str = "quorate_replicas_refilled_total", counter();
-    /// Settings in which this node differs from its cluster. See docs/operate/settings.md.
+    /// Settings in which this node differs from its cluster, or the cluster from its restored backup.
+    /// See docs/operate/settings.md.
     pub const SETTINGS_DIFFERING: &str = "quorate_settings_differing", gauge();
 
     // Disk and backups

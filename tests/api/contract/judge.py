@@ -31,6 +31,7 @@ NEVER_SUCCEED = {
     # The nodes of this run ask for no tokens.
     "PUT /admin/v1/tokens/{name}",
     "DELETE /admin/v1/tokens/{name}",
+    "DELETE /admin/v1/tokens/{name}/suspension",
     # Fault injection is disabled on these nodes; tests/it/http/faults.rs covers these routes.
     "GET /admin/v1/faults",
     "POST /admin/v1/faults",

@@ -24,6 +24,16 @@ fn at_once(amount: i64) -> Value {
     json!({"amount": usd(amount), "payment_method": "pm_card_ok", "capture": true})
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn checkout_token_cannot_read_a_standalone_payment() {
+    use super::tokens::{ADMIN, ask, change, create_token, with_stored_tokens};
+    let shop = with_stored_tokens(1).await;
+    let web = create_token(&shop, "web", "write", &["checkout"]).await;
+    let created = change(&shop, "POST /v1/payments", ADMIN, &payment(500)).await.is(201);
+    ask(&shop, "GET", &format!("/v1/payments/{}", created.text("id")), &web).await.is(403);
+    shop.stop().await;
+}
+
 impl Shop {
     /// Creates a payment and waits for the gateway.
     async fn pay(&self, key: &str, body: &Value) -> Answer {

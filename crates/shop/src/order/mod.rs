@@ -98,7 +98,9 @@ pub struct Order;
 impl Entity for Order {
     const TYPE: &'static str = "order";
     const CODEC: Codec = Codec::Bincode;
-    const LISTS_VERSION: u16 = 2;
+    const LISTS_VERSION: u16 = 3;
+    /// Version 3 only adds the list of unpaid orders, which waits for `Feature::WorkLists`.
+    const LIST_QUERY_VERSION: u16 = 2;
     const SKIPS_UNDONE_VERSIONS: bool = true;
     const IS_PREDICTABLE: bool = true;
 

@@ -147,6 +147,11 @@ impl Shown for Payment {
     fn is_settled(view: &PaymentView) -> bool {
         view.is_settled()
     }
+
+    /// The scope `checkout` covers only the payments of orders.
+    fn is_within_scopes(view: &PaymentView) -> bool {
+        view.order_id.is_some()
+    }
 }
 
 impl RefundView {
