@@ -1,7 +1,7 @@
 // Everything that makes no progress without a person. Its page comes first in the navigation, with the number of cases.
 
 /* global addPage, ask, attempt, button, call, card, change, count, draw, frame, h, link, nodes, notify, of, patch, problem */
-/* global refresh, table, time, words */
+/* global moreCases, readList, refresh, table, time, words */
 /* exported addConcern, attention, CERTIFICATES, countCases, isUp, LIST_MAX, oldest, openLink, quoted, retry */
 
 const LIST_MAX = 100;
@@ -132,24 +132,24 @@ const openLink = (...path) => h("a", { href: link(path) }, "Open");
 
 /** One case for all jobs of a handler: they usually fail for the same reason. */
 async function jobCases() {
-  const tasks = await call("GET /admin/v1/tasks", { query: { limit: LIST_MAX } });
-  const failing = tasks.data.filter((task) => task.attempts > 0 && isUnclaimed(task));
+  const tasks = await readList("GET /admin/v1/tasks", {}, { keep: (task) => task.attempts > 0 && isUnclaimed(task), most: 1000 });
+  const failing = tasks.data;
   return [...new Set(failing.map((task) => task.handler))].map((handler) => {
     const all = failing.filter((task) => task.handler === handler);
     const { last_error: why } = all[0];
     return { key: handler, what: [handler, h("small", {}, count(all.length, "job"))], why, since: oldest(all.map((task) => task.queued_at)), actions: openLink("jobs") };
-  });
+  }).concat(moreCases(tasks, "jobs", link(["jobs"])));
 }
 
 const oldest = (times) => times.reduce((a, b) => (a < b ? a : b));
 const subject = (key) => `${words(key.entity_type)} ${key.id}`;
 
 async function letterCases() {
-  const letters = await call("GET /admin/v1/dead-letters", { query: { limit: LIST_MAX } });
-  return letters.data.filter(isUnclaimed).map((letter) => ({
+  const letters = await readList("GET /admin/v1/dead-letters", {}, { keep: isUnclaimed, most: LIST_MAX });
+  return letters.data.map((letter) => ({
     key: letter.id, since: letter.given_up_at,
     what: [letter.kind === "task" ? letter.handler : `Message to ${subject(letter.to)}`, h("small", {}, `${letter.id} of ${subject(letter.entity)}`)],
-    why: h("span", { title: letter.error }, letter.error.split("\n")[0]), actions: letterActions(letter) }));
+    why: h("span", { title: letter.error }, letter.error.split("\n")[0]), actions: letterActions(letter) })).concat(moreCases(letters, "dead letters"));
 }
 
 function letterActions({ id }) {
