@@ -9,6 +9,8 @@ use super::{
 };
 use crate::counters;
 use quorate::shop::{Payment, payment::Command};
+use quorate_chaos::check::account;
+use quorate_runtime::__private::Feature;
 use serde_json::{Value, json};
 use std::{ops::RangeInclusive, time::Duration};
 use tokio::time::{sleep, timeout};
@@ -25,7 +27,9 @@ const CART: &str = "staff: a cart becomes an order";
 const DASHBOARD: &str = "staff: a refund in the dashboard";
 const DISPUTE: &str = "staff: a dispute";
 const RESOLVED: &str = "staff: an order is resolved";
-pub const COUNTERS: &[&str] = &[RACE, CART, DASHBOARD, DISPUTE, RESOLVED];
+const BACKORDERS: &str = "staff: two backorders compete";
+const CORRECTED: &str = "staff: an invoice is credited, and a payment is undone";
+pub const COUNTERS: &[&str] = &[RACE, BACKORDERS, CORRECTED, CART, DASHBOARD, DISPUTE, RESOLVED];
 
 /// A confirmed order, with the load's own record of it. Amounts are minor units.
 struct Sale<'a> {
@@ -49,12 +53,11 @@ async fn sell(client: &Client, kind: &str) {
     while client.pause(PAUSE_MS).await {
         round += 1;
         let skus: Vec<_> = (0..SKUS).map(|at| format!("{kind}-{round}-{at}")).collect();
-        for sku in &skus {
-            client
-                .write(client.request("PUT", &format!("/v1/inventory/{sku}"), json!({"on_hand": UNITS})), &[200])
-                .await;
-        }
-        let order = if kind == "card" { order_cart(client, &skus).await } else { compete(client, &skus).await };
+        let order = match kind {
+            "card" => order_cart(client, &skus).await,
+            _ if client.one_in(2) => compete(client, &skus).await,
+            _ => compete_for_a_delivery(client, &skus).await,
+        };
         let written_off = if order["status"] == "confirmed" { Sale::of(client, order).work().await } else { 0 };
         let mut on_hand = 0;
         for sku in &skus {
@@ -66,9 +69,37 @@ async fn sell(client: &Client, kind: &str) {
     }
 }
 
+async fn put_stock(client: &Client, skus: &[String], on_hand: i64) {
+    for sku in skus {
+        let stock = json!({"on_hand": on_hand, "backorder_limit": 2 * UNITS});
+        client.write(client.request("PUT", &format!("/v1/inventory/{sku}"), stock), &[200]).await;
+    }
+}
+
+/// Returns the backorder that has got the units, and cancels the other one.
+async fn compete_for_a_delivery(client: &Client, skus: &[String]) -> Value {
+    counters::count(BACKORDERS);
+    put_stock(client, skus, 0).await;
+    let backorder = || place(client, skus, json!({"payment": "external", "backorder": true}));
+    let orders: [Value; 2] = tokio::join!(backorder(), backorder()).into();
+    let [one, other] = orders.map(|order| format!("/v1/orders/{}", text(&order["id"])));
+    put_stock(client, skus, UNITS).await;
+    // If they block each other, the load does not end.
+    let is_served = |order: &Value| order["status"] == "confirmed";
+    let (served, waiting) = tokio::select! {
+        biased;
+        served = client.until(&one, is_served) => (served, &other),
+        served = client.until(&other, is_served) => (served, &one),
+    };
+    client.write(client.request("POST", &format!("{waiting}/cancel"), json!({})), &[200]).await;
+    client.until(waiting, is_settled).await;
+    served
+}
+
 /// Returns the order that has got the units.
 async fn compete(client: &Client, skus: &[String]) -> Value {
     counters::count(RACE);
+    put_stock(client, skus, UNITS).await;
     let invoice = || place(client, skus, json!({"payment": "external"}));
     let mut orders: [Value; 2] = tokio::join!(invoice(), invoice()).into();
     orders.sort_by_key(|order| order["status"] != "confirmed");
@@ -79,6 +110,7 @@ async fn compete(client: &Client, skus: &[String]) -> Value {
 
 async fn order_cart(client: &Client, skus: &[String]) -> Value {
     counters::count(CART);
+    put_stock(client, skus, UNITS).await;
     let held: Vec<_> = skus[1..].iter().map(|sku| json!({"sku": sku, "quantity": client.draw(1..=2)})).collect();
     let cart = client.write(client.request("POST", "/v1/reservations", json!({"items": held, "ttl": "24h"})), &[201]);
     let order =
@@ -144,7 +176,27 @@ impl<'a> Sale<'a> {
         }
     }
 
+    async fn correct_invoice(&mut self) {
+        counters::count(CORRECTED);
+        self.send("POST", "credits", json!({"amount": money(100)})).await;
+        if self.send("POST", "payments", json!({"amount": money(100)})).await {
+            let mistake = format!("payments/{}", text(&self.order["payments"][0]["id"]));
+            let is_undone = self.send("DELETE", &mistake, Value::Null).await;
+            self.client.expect(is_undone, || format!("a payment cannot be undone: {}", self.order));
+        }
+    }
+
+    /// False until a rolling upgrade has ended.
+    fn has_accounts(&self) -> bool {
+        let world = &self.client.world;
+        let nodes: Vec<_> = (0..world.size()).filter_map(|machine| world.node(machine)).collect();
+        !nodes.is_empty() && nodes.iter().all(|up| up.cluster.supports(Feature::Accounts))
+    }
+
     async fn pay(&mut self) {
+        if self.has_accounts() {
+            self.correct_invoice().await;
+        }
         self.paid = self.part_of("amount_due");
         self.send("POST", "payments", json!({"amount": money(self.paid)})).await;
     }
@@ -193,8 +245,15 @@ impl<'a> Sale<'a> {
     async fn send(&mut self, method: &'static str, action: &str, body: Value) -> bool {
         let request = self.client.request(method, &format!("{}/{action}", self.path), body);
         let status = self.client.write(request, &[200, 409]).await.status;
-        self.order = self.client.until(&self.path, is_settled).await;
+        self.read_settled().await;
         status == 200
+    }
+
+    async fn read_settled(&mut self) {
+        self.order = self.client.until(&self.path, is_settled).await;
+        for (holds, message) in account::rules(&self.order) {
+            self.client.expect(holds, || format!("{message}: {}", self.order));
+        }
     }
 
     /// Sends the payment what the route of the gateway's webhooks sends it, until the order has changed.
@@ -209,7 +268,7 @@ impl<'a> Sale<'a> {
             }
             sleep(Duration::from_millis(500)).await;
         }
-        self.order = self.client.until(&self.path, is_settled).await;
+        self.read_settled().await;
     }
 
     fn amount(&self, member: &str) -> i64 {

@@ -51,10 +51,15 @@ def invoice(key):
     return send("POST", "/v1/orders", body, key)["id"]
 
 
-def owing_invoice(key):
+def paid_invoice(key):
     made = invoice(key)
-    for action in ("payments", "refunds"):
-        send("POST", f"/v1/orders/{made}/{action}", {"amount": {"amount": 500, "currency": "USD"}}, f"{key}-{action}")
+    send("POST", f"/v1/orders/{made}/payments", {"amount": {"amount": 500, "currency": "USD"}}, f"{key}-payments")
+    return made
+
+
+def owing_invoice(key):
+    made = paid_invoice(key)
+    send("POST", f"/v1/orders/{made}/refunds", {"amount": {"amount": 500, "currency": "USD"}}, f"{key}-refunds")
     return made
 
 
@@ -201,4 +206,7 @@ for name, make in {
 shipped = [fulfilled_order(f"seed-orders-to-undo-{number}") for number in range(EACH)]
 keep("orders-to-undo", shipped)
 keep("parcels-to-undo", [f"ful_{one.removeprefix('ord_')}_1" for one in shipped])
+paid = [paid_invoice(f"seed-orders-to-unpay-{number}") for number in range(EACH)]
+keep("orders-to-unpay", paid)
+keep("receipts-to-undo", [f"rcp_{one.removeprefix('ord_')}_1" for one in paid])
 (DIRECTORY / "lease-tokens.json").write_text(json.dumps(lease_tokens), encoding="utf-8")
