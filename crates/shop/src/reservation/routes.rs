@@ -9,7 +9,10 @@ use crate::{
     order::Refusal,
     problem::invalid,
     reservation::{self, Command, ExtendReservation, MakeReservation, Refused, Rejection, Reply, Status},
-    stock::{self, Owner, batch::Way},
+    stock::{
+        self, Owner,
+        batch::{LEGS_MIN, Way},
+    },
 };
 use axum::{
     extract::Path,
@@ -57,7 +60,10 @@ pub fn routes() -> Routes {
 )]
 pub async fn make(reservation: Form<MakeReservation>) -> Result<Response, Problem> {
     let mut change = reservation.check(MakeReservation::validate)?;
-    if let Command::Hold(wanted) = change.value {
+    if let Command::Hold(wanted) = &change.value
+        && wanted.items.len() >= LEGS_MIN
+    {
+        let wanted = wanted.clone();
         change.value = match Way::choose(&change.api.cluster, wanted.items.len(), false)? {
             Way::Chain => Command::Hold(wanted),
             Way::UpToFirstWait => Command::HoldAtOnce(wanted),

@@ -28,7 +28,7 @@ use quorate_runtime::{__private::Feature, Cluster};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
-/// A chain gives back fewer legs more cheaply than a batch, and nearly as fast.
+/// A chain over fewer legs is cheaper than a batch, and nearly as fast. Only a new order uses a batch nevertheless.
 pub const LEGS_MIN: usize = 4;
 /// Maximum number of legs in a chain. Each link carries all later legs.
 pub const CHAIN_LEGS_MAX: usize = 100;

@@ -1,9 +1,9 @@
 //! The stock of one SKU: its levels, its open reservations and its backorders.
 //!
-//! An owner is an order or a standalone reservation, and each of its SKUs is one *leg*. An owner with several SKUs
-//! uses a *batch*, which asks all stocks at once.
+//! An owner is an order or a standalone reservation, and each of its SKUs is one *leg*. An order with several SKUs
+//! uses a *batch*, which asks all stocks at once. So does a reservation with four or more.
 //!
-//! An owner with one SKU uses a *chain*. So do those that a program places as entities, or that begin during a
+//! The other owners use a *chain*. So do small orders that a program places as entities, or that begin during a
 //! rolling upgrade. The owner sends a command to the stock of its first SKU, sorted by name. Each stock that grants
 //! its leg passes the rest on to the next stock, and the last one answers the owner. A stock that refuses
 //! answers the owner at once, and the owner then undoes the legs that were granted.
