@@ -204,6 +204,7 @@ async fn work_lists_have_old_orders_and_combine_with_other_filters() {
         (TO_SHIP, 5),
         (UNPAID, 7),
         ("to_ship=false", 7),
+        ("to_ship&customer_id=c0", 3),
         ("to_ship=true&customer_id=c0", 3),
         ("to_ship=true&status=partially_fulfilled,fulfilled", 2),
         ("to_ship=true&status=fulfilled", 0),
