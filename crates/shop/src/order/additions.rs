@@ -127,7 +127,9 @@ impl OrderView {
     /// Adds the account, the books, and the ways out of `needs_attention`.
     pub(super) fn with_additions(mut self, state: &OrderState, account: Account) -> Self {
         let needs_attention = state.status == Status::NeedsAttention;
-        if state.books.is_none() && !needs_attention && account == self.implied_account() {
+        if !state.books().terms.are_shown() && !needs_attention && account == self.implied_account() {
+            // Without extras, the members of the JSON keep their order, on which released scripts rely.
+            self.extras.take_if(|extras| extras.is_empty());
             return self;
         }
         let books = state.books();
