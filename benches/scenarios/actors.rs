@@ -10,11 +10,12 @@
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 use anyhow::{Context as _, Result};
-use quorate::prelude::*;
+use quorate::{cluster::AppBuilder, prelude::*};
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort, pg};
 use ractor_cluster::{NodeServer, NodeServerMessage, RactorClusterMessage};
 use std::{
     net::{Ipv4Addr, TcpListener},
+    path::Path,
     process::Stdio,
     time::{Duration, Instant},
 };
@@ -72,9 +73,30 @@ impl Hosted for Echo {
     }
 }
 
+/// Counts its commands.
+struct Tally;
+
+impl Entity for Tally {
+    const TYPE: &'static str = "tally";
+    type State = u64;
+    type Command = ();
+    type Event = ();
+    type Reply = ();
+    type Rejection = String;
+
+    fn decide(_: &u64, (): (), _: &Context<'_>) -> Decision<Self> {
+        Decision::accept(vec![()], ())
+    }
+
+    fn evolve(count: &mut u64, (): &()) {
+        *count += 1;
+    }
+}
+
 #[derive(Clone)]
 enum Target {
     Plain(ActorRef<Message>),
+    Entity(Cluster),
     Hosted(quorate::cluster::HostedRef<Echo>),
 }
 
@@ -83,6 +105,7 @@ async fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["memory", side] => println!("{}", bytes_per_actor(side == "hosted").await?),
+        ["runtimes"] => compare_runtimes().await?,
         ["node", number, dir, seeds] => {
             let cluster = node(number.parse()?, dir, seeds).await?;
             signal(SignalKind::terminate())?.recv().await;
@@ -108,6 +131,7 @@ async fn measure_all() -> Result<()> {
         bytes.push(String::from_utf8(output.stdout)?.trim().parse()?);
     }
     show("bytes per idle actor", bytes[0], bytes[1]);
+    compare_runtimes().await?;
     three_nodes("TERM").await?;
     three_nodes("KILL").await
 }
@@ -144,9 +168,51 @@ async fn three_nodes(signal: &str) -> Result<()> {
     Ok(())
 }
 
-/// The sides take turns. Each figure is the median of its rounds.
+/// Compares nodes that have their own runtime with nodes that share that of the app.
+async fn compare_runtimes() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let own = pair(&dir.path().join("own"), |builder| builder).await?;
+    let shared = pair(&dir.path().join("shared"), |builder| builder.app(AppBuilder::share_runtime)).await?;
+    let targets = |[owner, other]: &[Cluster; 2]| {
+        [Target::Hosted(owner.actor("a")), Target::Hosted(other.actor("a")), Target::Entity(owner.clone())]
+    };
+    let names = ["local asks per second", "remote asks per second", "commands per second"];
+    for (name, sides) in names.into_iter().zip(targets(&own).into_iter().zip(targets(&shared))) {
+        let [own, shared] = rates(sides.into()).await;
+        println!("{name:24} own runtime {own:8}  shared {shared:8}  ratio {:.2}", own as f64 / shared as f64);
+    }
+    for cluster in own.iter().chain(&shared) {
+        cluster.shutdown().await;
+    }
+    Ok(())
+}
+
+/// Two nodes with a network in this process. The first one owns the only shard.
+async fn pair(dir: &Path, change: fn(Builder) -> Builder) -> Result<[Cluster; 2]> {
+    let seeds = [free_port()?, free_port()?].map(|port| format!("127.0.0.1:{port}"));
+    let start = |number: usize| {
+        let mut config = Config::for_node(format!("n{number}"), dir.join(number.to_string()));
+        config.node.listen = seeds[number].clone();
+        config.node.seeds = seeds.to_vec();
+        config.cluster.shards = 1;
+        change(Cluster::builder(config).entity::<Tally>().actor(Hosting::on_demand(), |_| (Echo, ()))).start()
+    };
+    let pair = [start(0).await?, start(1).await?];
+    for cluster in &pair {
+        cluster.ready(Duration::from_secs(60)).await?;
+    }
+    pair[0].take_shards(Duration::from_secs(300)).await?;
+    Ok(pair)
+}
+
 async fn compare(name: &str, plain: ActorRef<Message>, hosted: Target) {
-    let mut sides = [(hosted, Vec::new()), (Target::Plain(plain), Vec::new())];
+    let [hosted, plain] = rates([hosted, Target::Plain(plain)]).await;
+    show(name, hosted, plain);
+}
+
+/// The sides take turns. Each figure is the median of its rounds.
+async fn rates(targets: [Target; 2]) -> [u64; 2] {
+    let mut sides = targets.map(|target| (target, Vec::new()));
     for _ in 0..ROUNDS {
         for (target, rates) in &mut sides {
             let end = Instant::now() + ROUND;
@@ -155,7 +221,7 @@ async fn compare(name: &str, plain: ActorRef<Message>, hosted: Target) {
             rates.sort_unstable();
         }
     }
-    show(name, sides[0].1[ROUNDS / 2], sides[1].1[ROUNDS / 2]);
+    sides.map(|(_, rates)| rates[ROUNDS / 2])
 }
 
 fn show(name: &str, hosted: u64, plain: u64) {
@@ -167,6 +233,7 @@ impl Target {
         let is_answered = match self {
             Self::Plain(actor) => ractor::call!(actor, Message::Ask, number).is_ok(),
             Self::Hosted(actor) => actor.ask(number).await.is_ok(),
+            Self::Entity(cluster) => cluster.entity::<Tally>(IDS[number as usize % IDS.len()]).ask(()).await.is_ok(),
         };
         assert!(is_answered, "a request has failed");
     }
