@@ -68,7 +68,11 @@ async fn slow_transfer_stops_no_write_and_continues_after_its_receiver_is_killed
     let document = json!({"text": "x".repeat(5_000)});
     let put = async |id: String| others[0].put(&format!("/v1/documents/large/{id}"), &document).await;
     assert!(away.terminate().await.success());
+    // A quick node could take all changes between two checkpoints, and would then drop no entry of its log.
+    let mut pace = tokio::time::interval(std::time::Duration::from_millis(25));
+    pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     for id in 0..60 {
+        pace.tick().await;
         wait_until("the document is stored", PATIENCE, || async { put(id.to_string()).await.is_success() }).await;
     }
     let delay = json!({"fault": "delay", "delay_ms": 100, "peers": ["n3"], "duration_ms": 600_000});
@@ -81,9 +85,7 @@ async fn slow_transfer_stops_no_write_and_continues_after_its_receiver_is_killed
     };
     away.restart();
     wait_until("the transfer begins", PATIENCE, || async { begun() > 0 }).await;
-    // These changes are more than may wait for a checkpoint. A quick node could take them all between two checkpoints.
-    let mut pace = tokio::time::interval(std::time::Duration::from_millis(25));
-    pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    // These changes are more than may wait for a checkpoint.
     for id in 60..180 {
         pace.tick().await;
         assert_eq!(put(id.to_string()).await.status, 201, "document {id}");
