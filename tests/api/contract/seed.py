@@ -203,6 +203,8 @@ for name, make in {
     "documents-to-delete": document,
 }.items():
     keep(name, [make(f"seed-{name}-{number}") for number in range(EACH)])
+# No request disables this endpoint.
+keep("endpoints-to-send", [endpoint("seed-endpoints-to-send")])
 shipped = [fulfilled_order(f"seed-orders-to-undo-{number}") for number in range(EACH)]
 keep("orders-to-undo", shipped)
 keep("parcels-to-undo", [f"ful_{one.removeprefix('ord_')}_1" for one in shipped])
