@@ -44,9 +44,9 @@ features! {
     SuspendedTokens = 6, "the suspension of restored tokens";
     RestoredSettings = 6, "the comparison of a backup's settings";
     BackupOutcomes = 6, "the record of backups and certificates";
-    Accounts = 6, "credits, undone payments and the account of an order";
-    WorkLists = 6, "the lists of unpaid orders and of orders to ship";
-    QueuedBaskets = 6, "backorders that hold or queue every line";
+    Accounts = 6, "the record of credits, undone payments and inquiries";
+    WorkLists = 6, "the list of unpaid orders";
+    QueuedBaskets = 6, "an order that holds or queues every line";
 }
 
 /// Some members are not known to have a feature.
