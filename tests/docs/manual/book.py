@@ -5,8 +5,9 @@
 The site is written to WORK/site. It has the layout of the repository, and includes each file outside of docs/ that a
 page links. So every relative link works unchanged, and the site needs no other server.
 
-docs/SUMMARY.md is the navigation. A page in docs/ that it does not list forwards from an old address. The first link
-of that page is the new address, and each `<a id>` before another link forwards one anchor.
+docs/SUMMARY.md is the navigation, and redirects.txt has the old addresses of pages that are gone. A page in docs/ that
+the navigation does not list forwards from an old address, too, and also does so in a checkout. The first link of that
+page is the new address, and each `<a id>` before another link forwards one anchor.
 
 The pages for contributors stay out of the site. A link to one becomes its text, followed by the page's path.
 """
@@ -37,7 +38,9 @@ def main() -> None:
     unlisted = sorted(manual - listed - {SUMMARY})
     if forgotten := [page for page in unlisted if not is_forwarding(repository, page)]:
         sys.exit(f"error: {SUMMARY} does not list {', '.join(forgotten)}")
-    redirects = {old: new for page in unlisted for old, new in redirects_of(page, repository.read(page))}
+    moves = [move for page in unlisted for move in moves_of(page, repository.read(page))]
+    moves += repository.redirects.items()
+    redirects = dict(redirect for old, new in moves for redirect in redirects_of(old, new))
 
     book, site = work / "book", work / "site"
     shutil.rmtree(book, ignore_errors=True)
@@ -64,12 +67,18 @@ def is_forwarding(repository: Repository, page: str) -> bool:
     return page.startswith("docs/") and repository.read(page).startswith("# This page has moved\n")
 
 
-def redirects_of(page: str, text: str) -> Iterator[tuple[str, str]]:
-    """The redirects for the old address of a page on the site, and for its path as a release prints it."""
+def moves_of(page: str, text: str) -> Iterator[tuple[str, str]]:
+    """The old and the new addresses on a forwarding page, from the root of the repository."""
     for anchor, target in FORWARD.findall(text):
-        fragment, target = f"#{anchor}" if anchor else "", target.replace(".md", ".html")
-        yield f"/{page.removesuffix('.md')}.html{fragment}", target
-        yield f"/{page}/index.html{fragment}", f"../{target}"
+        yield f"{page}#{anchor}" if anchor else page, resolve(posixpath.dirname(page), target)
+
+
+def redirects_of(old: str, new: str) -> Iterator[tuple[str, str]]:
+    """The redirects for an old address on the site, and for its path as a release prints it."""
+    page, mark, anchor = old.partition("#")
+    target = posixpath.relpath(new, posixpath.dirname(page)).replace(".md", ".html")
+    yield f"/{page.removesuffix('.md')}.html{mark}{anchor}", target
+    yield f"/{page}/index.html{mark}{anchor}", f"../{target}"
 
 
 def copy_sources(repository: Repository, listed: set[str], sources: Path) -> None:

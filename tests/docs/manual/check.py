@@ -21,6 +21,9 @@ from markdown_it.token import Token
 
 # The files of releases stay as they were released. The tests of this check contain faults.
 LEFT_OUT = re.compile(r"tests/releases/released/[0-9a-f]{7,8}/|tests/docs/manual/test_")
+REDIRECTS = "tests/docs/manual/redirects.txt"
+# Only these files may mention an address that the site redirects.
+WITH_OLD_ADDRESSES = (REDIRECTS, "tests/docs/manual/released-links.txt")
 URL = re.compile(r"\w+://\S+")
 MENTION = re.compile(r"(?<![\w.*$}-])(?P<path>(?:[\w.-]+/)+[\w-]+\.md)\b(?:#(?P<anchor>[\w-]+))?")
 PARSER = MarkdownIt("commonmark").enable("table")
@@ -54,6 +57,8 @@ class Repository:
         # The last line needs its end, so that the lines of a code block can be counted.
         self.pages = {name: PARSER.parse(self.read(name) + "\n") for name in self.files if name.endswith(".md")}
         self.anchors = {name: anchors(tokens) for name, tokens in self.pages.items()}
+        lines = self.read(REDIRECTS).splitlines() if REDIRECTS in self.files else []
+        self.redirects = {old: new for old, new in (line.split() for line in lines if not line.startswith("#"))}
 
     def read(self, file: str) -> str:
         """The text of a file; nothing for a binary one."""
@@ -94,6 +99,8 @@ class Repository:
         if ".md" not in text:
             return
         for mention in MENTION.finditer(URL.sub("", text)):
+            if file in WITH_OLD_ADDRESSES and mention[0] in self.redirects:
+                continue
             path = mention["path"]
             pages = self.pages.keys() & {resolve(str(folder), path) for folder in PurePosixPath(file).parents}
             if not pages:

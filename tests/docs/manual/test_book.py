@@ -40,6 +40,14 @@ def test_the_site_has_the_linked_files_and_the_redirects(tmp_path: Path) -> None
     assert "old.html" not in (site / "toc.html").read_text()
 
 
+def test_the_site_forwards_the_address_of_a_page_that_is_gone(tmp_path: Path) -> None:
+    moves = "# Moves.\ndocs/a/gone.md docs/part/page.md\ndocs/a/gone.md#use docs/part/page.md#usage\n"
+    assert build(tmp_path, {"tests/docs/manual/redirects.txt": moves}) == ""
+    folder = tmp_path / "work/site/docs/a"
+    assert '"#use":"../part/page.html#usage"' in (folder / "gone.html").read_text()
+    assert '"#use":"../../part/page.html#usage"' in (folder / "gone.md/index.html").read_text()
+
+
 def test_pages_for_contributors_are_named_but_left_out(tmp_path: Path) -> None:
     pages = {"docs/README.md": "# Manual\n\n[Why](internals/design.md#why)\n", "docs/internals/design.md": "# Why\n"}
     assert build(tmp_path, pages) == ""

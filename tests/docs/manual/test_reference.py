@@ -167,6 +167,13 @@ def test_each_metric_has_one_row(root: Path) -> None:
     )
 
 
+def test_a_mention_of_a_moved_section_links_its_new_page(root: Path) -> None:
+    (root / "docs/operate/taking.md").write_text("# Taking\n\n## One backup\n")
+    edit(root, "docs/operate/backup.md", "## Taking one", '<a id="taking-one"></a>[Here](taking.md#one-backup)')
+    assert run(root, "--update") == ""
+    assert "See [One backup](../operate/taking.md#one-backup)." in page(root, "errors")
+
+
 def test_commands_are_read_in_both_layouts_of_the_help(root: Path) -> None:
     header = "| option | meaning |\n|---|---|\n"
     assert "| [`quorate backup`](#quorate-backup) | Write a backup. |" in page(root, "commands")

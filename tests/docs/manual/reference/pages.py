@@ -40,6 +40,9 @@ def link(root: Path, page: Path, mention: re.Match[str]) -> str:
     if not mention["name"]:
         return mention[0]
     target, anchor = find(root, mention["name"]), mention["anchor"]
+    # A section that has moved leaves its anchor in front of a link to its new page.
+    if moved := re.search(rf'<a id="{anchor}"></a>\[[^]]*\]\(([^)#]+)#([\w-]+)\)', target.read_text()):
+        target, anchor = target.parent / moved[1], moved[2]
     titles = headings(PARSER.parse(target.read_text()))
     title = titles.get(anchor or next(iter(titles), ""))
     if title is None:
