@@ -9,7 +9,8 @@
 
 const pages = new Map();
 const of = (id) => document.getElementById(id);
-const frame = { page: null, args: [], query: {}, data: null, repeated: null, error: null, round: 0, timer: 0, following: null };
+/** `dataQuery` is the query for which `data` was loaded. */
+const frame = { page: null, args: [], query: {}, data: null, dataQuery: null, repeated: null, error: null, round: 0, timer: 0, following: null };
 
 /**
  * A page: `path` in the address; `group`, `name` and `icon` (an SVG path of 16 × 16) in the navigation;
@@ -54,6 +55,7 @@ function visit() {
   const [page, args, query] = choosePage();
   const isFirst = frame.round <= 1;
   const isOther = page !== frame.page || args.join("/") !== frame.args.join("/");
+  const isTurned = query.after !== frame.query.after;
   Object.assign(frame, { page, args, query: completeQuery(page.path, args, query) });
   if (isOther) {
     Object.assign(frame, { data: null, error: null });
@@ -66,10 +68,8 @@ function visit() {
   openMenu(false);
   draw();
   // The next Tab continues at the new page.
-  if (isOther && !isFirst) {
-    of("title").focus();
-    scrollTo(0, 0);
-  }
+  if (isOther && !isFirst) of("title").focus();
+  if ((isOther || isTurned) && !isFirst) scrollTo(0, 0);
   return refresh();
 }
 
@@ -92,7 +92,7 @@ async function repeat() {
   let result;
   try {
     if (rights.token === null) return await signIn();
-    result = { data: await page.load(args, query, repeated), error: null };
+    result = { data: await page.load(args, query, repeated), dataQuery: query, error: null };
   } catch (error) {
     result = { error };
   }
@@ -131,7 +131,9 @@ function draw() {
   showConnection(error);
   const parts = [];
   if (error !== null) parts.push(h("div", { "data-key": "problem" }, problem(error)));
-  if (data !== null) parts.push(h("div", { "data-key": "data", class: "stack" }, page.show(data, args, query)));
+  // The entries of the previous list must not pass for those of a list that could not be loaded. Its filters stay.
+  const isOutdated = error !== null && frame.dataQuery !== query;
+  if (data !== null) parts.push(h("div", { "data-key": "data", class: isOutdated ? "stack outdated" : "stack" }, page.show(data, args, query)));
   else if (error === null) parts.push(h("p", { "data-key": "wait", class: "quiet" }, "Loading …"));
   moving(() => patch(of("page"), usable(parts)));
 }
