@@ -13,6 +13,8 @@ const isSold = (order) => isConfirmed(order) || isInterrupted(order);
 const hasUnshipped = (order) => isSold(order) && unitsIn(leftToShip(order)) > 0;
 /** Trouble with a refund stops no shipment. */
 const isShippable = (order) => hasUnshipped(order) && !order.actions?.some((action) => ["acknowledge", "close"].includes(action));
+const isGivenBack = ({ total, refunded, amount_credited, amount_owed }) =>
+  total.amount > 0 && refunded.amount + (amount_credited?.amount ?? 0) + (amount_owed?.amount ?? 0) >= total.amount;
 
 const SHIP = {
   name: "Ship", isMain: true, title: "Ship items", confirm: "Mark as shipped", done: "The items are marked as shipped.",
@@ -22,7 +24,11 @@ const SHIP = {
   bodyOf: (order, form) => ({ items: chosenItems(leftToShip(order), form), tracking: optional(form, "tracking") }),
   describe: (order, { items }) => {
     const rest = unitsIn(leftToShip(order)) - unitsIn(items);
-    return `${count(unitsIn(items), "item")} will be marked as shipped. ${rest > 0 ? `${count(rest, "item")} will be left to ship.` : ""}`;
+    return [
+      isGivenBack(order) && "This order is refunded or credited in full, so you get no money for these items.",
+      `${count(unitsIn(items), "item")} will be marked as shipped.`,
+      rest > 0 && `${count(rest, "item")} will be left to ship.`,
+    ].filter(Boolean).join(" ");
   },
 };
 
