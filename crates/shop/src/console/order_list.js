@@ -32,6 +32,9 @@ const SEARCHES = {
   sku: { name: "SKU", pattern: /./ },
 };
 
+/** Without a maximum, a browser takes a year of six digits. */
+const LAST_DAY = "9999-12-31";
+
 /** A page of orders. `matched` names the parameters under which the search text was found. */
 async function findOrders(query) {
   const find = query.find?.trim() ?? "";
@@ -77,7 +80,7 @@ function mergePages(pages) {
 }
 
 function showOrders({ data, has_more }, query) {
-  const { list = "", find = "", status = "", from = "", to = "", after } = query;
+  const { list = "", find = "", status = "", from = "", to = "" } = query;
   const isFiltered = [find, status, from, to].some(Boolean);
   const search = (asked) => {
     location.hash = link(["orders"], { list, ...asked, find: asked.find.trim() });
@@ -86,19 +89,22 @@ function showOrders({ data, has_more }, query) {
     const isCurrent = list === "" ? of.list === undefined && (of.status ?? "") === status : of.list === list;
     return h("a", { href: link(["orders"], { ...query, list: of.list, status: of.status, after: "" }), "aria-current": isCurrent ? "page" : null }, name);
   };
-  const nothing = isFiltered || after
-    ? empty("No order matches.", "Enter a whole customer id, e-mail address, SKU or order number.")
-    : empty(WORK_LISTS.get(list)?.none ?? "No orders yet.", "New orders appear here by themselves.");
   return [
     h("nav", { class: "tabs", "aria-label": "Lists", "data-key": "tabs" }, TABS.map(tab)),
     filters(search,
       field("Customer or order number", "find", { type: "search", value: find, placeholder: "Customer, e-mail, SKU or order number" }),
       statusChoice(ORDER_STATUSES, status),
-      field("From", "from", { type: "date", value: from }), field("To", "to", { type: "date", value: to }),
+      field("From", "from", { type: "date", value: from, max: LAST_DAY }), field("To", "to", { type: "date", value: to, max: LAST_DAY }),
       isFiltered && h("a", { href: link(["orders"], { list }) }, "Clear")),
-    h("div", { "data-key": "orders" }, data.length === 0 ? nothing : orderTable(data, list)),
+    h("div", { "data-key": "orders" }, data.length === 0 ? noOrders(query, isFiltered) : orderTable(data, list)),
     pager("orders", query, has_more && data.at(-1).id, ["Newest orders", "Older orders"]),
   ];
+}
+
+function noOrders({ list, find, after }, isFiltered) {
+  if (after) return empty("This list has no older orders.");
+  if (isFiltered) return empty("No order matches.", find && "Enter a whole customer id, e-mail address, SKU or order number.");
+  return empty(WORK_LISTS.get(list)?.none ?? "No orders yet.", "New orders appear here by themselves.");
 }
 
 function orderTable(orders, list) {

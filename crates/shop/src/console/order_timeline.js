@@ -37,7 +37,7 @@ const STEPS = {
   stock_reserved: ["Stock reserved"],
   stock_refused: ["Not enough stock", "bad"],
   stock_backordered: ["Waiting for new stock", "warn"],
-  lines_queued: ["Other lines reserved or queued"],
+  lines_queued: ["These SKUs are awaited, and all others are reserved"],
   backorder_served: ["New stock reserved"],
   payment_authorized: ["Payment authorized"],
   payment_action_required: ["Customer must confirm the payment", "warn"],

@@ -146,7 +146,8 @@ async function readStock(sku) {
 function describeCorrection(stock, delta) {
   const missing = stock.reserved - (stock.on_hand + delta);
   if (missing > 0) return `Orders need ${count(missing, "more unit")} than you counted. Cancel those items first.`;
-  const available = `${(stock.available + delta).toLocaleString()} ${stock.available + delta === 1 ? "is" : "are"} available.`;
+  const free = stock.available + delta;
+  const available = free < 0 ? `${count(-free, "unit is", "units are")} still missing for backorders.` : `${free.toLocaleString()} ${free === 1 ? "is" : "are"} available.`;
   if (delta === 0) return `The level stays as it is. ${available}`;
   return `${count(Math.abs(delta), "unit")} will be ${delta > 0 ? "added" : "taken away"}. Then ${available}`;
 }
