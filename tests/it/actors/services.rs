@@ -1,7 +1,7 @@
 //! The end of services and jobs.
 
 use super::*;
-use quorate::cluster::OwnerService;
+use quorate::cluster::{OwnedShard, OwnerService};
 use std::future::pending;
 
 /// The length of some work, which a stop must not cut short.
@@ -55,6 +55,43 @@ async fn services_end_without_a_majority_and_open_again_with_it() {
     assert!(matches!(cluster.ask_owner::<Desk>("a", &0, WORK).await, Err(Unavailable::NoQuorum { .. })));
     network.heal_all();
     assert_eq!(cluster.ask_owner::<Desk>("a", &0, PATIENCE).await, Ok(None));
+    cluster.shutdown().await;
+}
+
+/// The first owner keeps each request waiting. Later owners reply with the request.
+struct Waiter(OwnedShard, Log);
+
+impl OwnerService for Waiter {
+    const NAME: &'static str = "waiter";
+    type Request = u64;
+    type Reply = u64;
+
+    async fn answer(self: Arc<Self>, wait_ms: u64) -> u64 {
+        self.1.add("asked");
+        if self.1.count("asked") == 1 {
+            self.0.idle(pending::<()>()).await;
+        }
+        wait_ms
+    }
+}
+
+#[tokio::test]
+async fn wait_does_not_begin_again_at_the_next_owner() {
+    let log = Log::default();
+    let theirs = log.clone();
+    let builder = three_nodes(&Network::new()).extend(move |node| {
+        let log = theirs.clone();
+        node.owner_service(move |shard| Arc::new(Waiter(shard, log.clone())));
+    });
+    let cluster = start_at_first(builder).await;
+    let third = cluster.on_node(2);
+    let hand_over = async {
+        log.wait_for("asked").await;
+        tokio::time::sleep(WORK).await;
+        cluster.on_node(1).take_shards(HOUR).await.unwrap();
+    };
+    let (left_ms, ()) = tokio::join!(third.wait_at_owner::<Waiter>("a", 60_000, |ms| ms, PATIENCE), hand_over);
+    assert!(Duration::from_millis(60_000 - left_ms.unwrap()) >= WORK);
     cluster.shutdown().await;
 }
 

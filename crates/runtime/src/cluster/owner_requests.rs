@@ -3,12 +3,16 @@
 use super::handle::Cluster;
 use crate::{
     admission,
+    catalog::Layout,
+    clock::millis,
     owner::{Answer, Ask, services::OwnerService},
     request::Unavailable,
+    routing::Renew,
 };
 use futures::future::try_join_all;
 use quorate_entity::{ShardId, wire};
 use std::time::Duration;
+use tokio::time::Instant;
 
 impl Cluster {
     /// Sends a request to the service `S` at the owner of the shard that holds the entities with this
@@ -23,7 +27,25 @@ impl Cluster {
         request: &S::Request,
         timeout: Duration,
     ) -> Result<S::Reply, Unavailable> {
-        self.ask_service::<S>(|shards| ShardId::of(placement, shards), request, timeout).await
+        self.ask_service::<S>(|shards| ShardId::of(placement, shards), request, None, timeout).await
+    }
+
+    /// Like [`Cluster::ask_owner`], for a request that waits at the owner. `request` gets the milliseconds that are left of
+    /// `wait_ms`, so that the wait does not begin again at each new owner.
+    #[doc(hidden)]
+    pub async fn wait_at_owner<S: OwnerService>(
+        &self,
+        placement: &str,
+        wait_ms: u64,
+        request: impl Fn(u64) -> S::Request + Sync,
+        timeout: Duration,
+    ) -> Result<S::Reply, Unavailable>
+    where
+        S::Request: Sync,
+    {
+        let began = Instant::now();
+        let renew = || service_ask::<S>(&request(wait_ms.saturating_sub(millis(began.elapsed())))).ok();
+        self.ask_service::<S>(|shards| ShardId::of(placement, shards), &request(wait_ms), Some(&renew), timeout).await
     }
 
     /// Like [`Cluster::ask_owner`], for the owners of all shards. The replies are in the order of the shards.
@@ -35,7 +57,7 @@ impl Cluster {
         request: &S::Request,
         timeout: Duration,
     ) -> Result<Vec<S::Reply>, Unavailable> {
-        let ask = |shard| self.ask_service::<S>(move |_| ShardId(shard), request, timeout);
+        let ask = |shard| self.ask_service::<S>(move |_| ShardId(shard), request, None, timeout);
         self.node().router(timeout).await?.over_all_shards(|shards| try_join_all((0..shards).map(ask))).await
     }
 
@@ -54,15 +76,15 @@ impl Cluster {
         &self,
         shard: impl Fn(u16) -> ShardId + Send,
         request: &S::Request,
+        renew: Option<Renew<'_>>,
         timeout: Duration,
     ) -> Result<S::Reply, Unavailable> {
-        let invalid = |error: quorate_entity::codec::Error| Unavailable::Invalid { detail: error.to_string() };
-        let request = wire::encode("request", request).map_err(invalid)?.into();
+        let ask = service_ask::<S>(request)?;
         let router = self.node().router(timeout).await?;
         admission::note_begun();
         let asked = shard(router.shards());
-        let ask = Ask::Service { name: S::NAME.to_owned(), request };
-        match router.ask_owner(Box::new(move |layout| layout.group(shard(layout.shards))), ask, timeout).await? {
+        let choose = Box::new(move |layout: Layout| layout.group(shard(layout.shards)));
+        match router.ask_owner_renewing(choose, ask, renew, timeout).await? {
             Answer::Service(reply) => wire::decode("reply", &reply).map_err(|error| {
                 tracing::error!(service = S::NAME, %error, "a service has acted, but this build cannot read its reply");
                 Unavailable::OutcomeUnknown { shard: asked }
@@ -71,4 +93,10 @@ impl Cluster {
             _ => Err(Unavailable::unexpected_reply()),
         }
     }
+}
+
+fn service_ask<S: OwnerService>(request: &S::Request) -> Result<Ask, Unavailable> {
+    let request =
+        wire::encode("request", request).map_err(|error| Unavailable::Invalid { detail: error.to_string() })?;
+    Ok(Ask::Service { name: S::NAME.to_owned(), request: request.into() })
 }

@@ -15,6 +15,9 @@ use quorate_entity::{GroupId, NodeId, ShardId, wire};
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// Makes a request anew. `None` keeps the last one.
+pub type Renew<'a> = &'a (dyn Fn() -> Option<Ask> + Sync);
+
 impl Router {
     /// Sends a request to a shard's owner. Tries as long as [`Router::command`].
     /// After a switch to more shards, the new shard with this number gets it.
@@ -32,6 +35,17 @@ impl Router {
         &'a self,
         choose: Box<dyn Fn(Layout) -> GroupId + Send + 'a>,
         ask: Ask,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Result<Answer, Unavailable>> {
+        self.ask_owner_renewing(choose, ask, None, timeout)
+    }
+
+    /// Like [`Router::ask_owner`]. `renew` may replace the request before each further attempt.
+    pub fn ask_owner_renewing<'a>(
+        &'a self,
+        choose: Box<dyn Fn(Layout) -> GroupId + Send + 'a>,
+        ask: Ask,
+        renew: Option<Renew<'a>>,
         timeout: Duration,
     ) -> BoxFuture<'a, Result<Answer, Unavailable>> {
         Box::pin(async move {
@@ -70,6 +84,9 @@ impl Router {
                         true => Unavailable::OutcomeUnknown { shard },
                         false => Unavailable::NoQuorum { shard },
                     });
+                }
+                if let Some(ask) = renew.and_then(|renew| renew()) {
+                    request.ask = ask;
                 }
             }
         })

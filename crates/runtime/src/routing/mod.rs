@@ -8,4 +8,5 @@ mod lists;
 mod router;
 mod tells;
 
+pub use inspection::Renew;
 pub use router::{Measure, Router, Routes};

@@ -60,9 +60,8 @@ pub struct LeasedTask {
 
 /// Leases tasks at the owner of their queue.
 pub async fn lease(cluster: &Cluster, request: LeaseRequest, timeout: Duration) -> Result<Leased, Refused> {
-    let queue = request.queue.clone();
-    let request = Request::LeaseWith(request);
-    match cluster.ask_owner::<Dispatcher>(&queue, &request, timeout).await? {
+    let waiting = |wait_ms| Request::LeaseWith(LeaseRequest { wait_ms, ..request.clone() });
+    match cluster.wait_at_owner::<Dispatcher>(&request.queue, request.wait_ms, waiting, timeout).await? {
         Reply::LeasedWith(answer) => {
             let (mut leased, attempts_max) = answer?;
             leased.tasks.iter_mut().zip(attempts_max).for_each(|(task, attempts_max)| task.attempts_max = attempts_max);

@@ -101,8 +101,8 @@ async fn lease(
 
 impl Leases for Vec<owner::LeasedRun> {
     async fn ask(api: &Api, request: LeaseRequest, timeout: Duration) -> Result<Self, Problem> {
-        let kind = request.queue.clone();
-        match owner::ask_owner(&api.cluster, &kind, &Request::Lease(request), timeout).await? {
+        let waiting = |wait_ms| Request::Lease(LeaseRequest { wait_ms, ..request.clone() });
+        match owner::wait_at_owner(&api.cluster, &request.queue, request.wait_ms, waiting, timeout).await? {
             owner::Reply::Leased(runs) => Ok(runs),
             _ => Err(unexpected_reply()),
         }

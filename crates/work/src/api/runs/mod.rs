@@ -126,15 +126,15 @@ async fn wait_at_owner<T>(
     api: &Api,
     kind: &str,
     wait: Duration,
-    request: impl Fn(u64) -> Request,
+    request: impl Fn(u64) -> Request + Sync,
     outcome: impl Fn(owner::Reply) -> Option<T>,
 ) -> Result<Option<T>, Problem> {
     quorate_runtime::__private::begin_long_wait();
     let deadline = Instant::now() + wait;
     loop {
         let step = deadline.saturating_duration_since(Instant::now()).min(WAIT_STEP);
-        let request = request(u64::try_from(step.as_millis()).unwrap_or(u64::MAX));
-        let reply = owner::ask_owner(&api.cluster, kind, &request, step + api.options.write_timeout).await;
+        let step_ms = u64::try_from(step.as_millis()).unwrap_or(u64::MAX);
+        let reply = owner::wait_at_owner(&api.cluster, kind, step_ms, &request, step + api.options.write_timeout).await;
         match (reply.map(&outcome), Instant::now() >= deadline) {
             (Ok(Some(found)), _) => return Ok(Some(found)),
             (Ok(None), true) => return Ok(None),

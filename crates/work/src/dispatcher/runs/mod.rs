@@ -120,6 +120,17 @@ pub async fn ask_owner(cluster: &Cluster, kind: &str, request: &Request, timeout
     cluster.ask_owner::<Runs>(kind, request, timeout).await?
 }
 
+/// Like [`ask_owner`], for a request that waits there. `request` gets the milliseconds that are left of `wait_ms`.
+pub async fn wait_at_owner(
+    cluster: &Cluster,
+    kind: &str,
+    wait_ms: u64,
+    request: impl Fn(u64) -> Request + Sync,
+    timeout: Duration,
+) -> Result<Reply, Refused> {
+    cluster.wait_at_owner::<Runs>(kind, wait_ms, request, timeout).await?
+}
+
 /// Lets a waiting worker lease a run that is being created, if this node owns its kind. A request to another node would
 /// cost as much as it saves.
 pub async fn announce(cluster: &Cluster, kind: &str, id: &str) {
