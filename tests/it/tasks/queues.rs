@@ -244,7 +244,9 @@ async fn what_is_not_done_by_its_deadline_is_given_up() {
     // The task may fail up to one backoff before the deadline, because no later attempt would start in time.
     assert!(began.elapsed() >= Duration::from_millis(900), "{:?}", began.elapsed());
     let error = result.as_ref().expect_err("given up");
-    assert_eq!(error, "not done by its deadline; the last attempt: not today");
+    let last_attempt = error.strip_prefix("not done by its deadline; the last attempt: ").expect(error);
+    // The deadline can fall between two attempts, or into one.
+    assert!(last_attempt == "not today" || last_attempt.starts_with("no result within"), "{error}");
     // The task's deadline overrides the queue's, and expires before the task is due.
     let in_an_hour = now_ms() + 3_600_000;
     run(&cluster, "own", task("never", "b").run_at_ms(in_an_hour).deadline_ms(in_an_hour)).await;
