@@ -4,7 +4,7 @@ use super::{
     gateway::Mood,
     outside::mugs,
     random_refunds::{orders, staff_requests},
-    refunds::{ON_HAND, account, command, euros, form, placement, stocked, view},
+    refunds::{ON_HAND, account, command, euros, exported_account, form, placement, stocked, view},
     world::World,
 };
 use crate::{
@@ -242,6 +242,7 @@ proptest! {
             }
             let [paid, credited, refunded, lost, due, _] = account(&world);
             prop_assert_eq!([paid, refunded, lost], [ledger.iter().sum::<i64>(), repaid, 0]);
+            prop_assert_eq!(exported_account(&world), account(&world));
             prop_assert_eq!(paid + credited + due, amount(&after, "total"));
             prop_assert_eq!(amount(&after, "refundable") + amount(&after, "amount_owed"), paid - repaid);
         }

@@ -4,7 +4,7 @@
 
 use super::{
     random_refunds::{orders, staff_requests},
-    refunds::account,
+    refunds::{account, exported_account},
     stripe::{Luck, Method, ORDER, PAYMENT, Shop},
 };
 use crate::{
@@ -115,6 +115,7 @@ fn check_agreement(shop: &mut Shop, repaid: i64) -> Result<(), TestCaseError> {
     prop_assert_eq!(payment.refundable(), left);
     let [paid, credited, shown_as_refunded, lost, due, owed] = account(&shop.world);
     prop_assert_eq!([paid, credited, shown_as_refunded, due], [shop.paid(), 0, refunded, 0]);
+    prop_assert_eq!(exported_account(&shop.world), account(&shop.world));
     prop_assert_eq!(lost, shop.charged_back().min(paid));
     prop_assert_eq!(order.refundable.map(|refundable| refundable.amount() + owed), Some(left));
     Ok(())

@@ -9,6 +9,13 @@ use crate::{
     },
     stock::{self, Setting, Supply, Units, sku},
 };
+use axum::body::to_bytes;
+use futures::FutureExt as _;
+use quorate_entity::Place;
+use quorate_http::{
+    lists::{Entry, Part},
+    table::{Format, Records, export},
+};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -106,6 +113,24 @@ pub fn account(world: &World) -> [i64; 6] {
     ["amount_paid", "amount_credited", "refunded", "amount_lost", "amount_due", "amount_owed"].map(|member| {
         let is_absent = member == "amount_due" && order["payment"] != "external";
         if is_absent { 0 } else { order[member]["amount"].as_i64().expect("an amount") }
+    })
+}
+
+/// The amounts of [`account`] in the order's row of a CSV export.
+pub fn exported_account(world: &World) -> [i64; 6] {
+    let order = view(world);
+    let read = move |_| {
+        let entry = Entry { place: Place { order: 0, id: ID.to_owned() }, version: 1, view: order.clone() };
+        std::future::ready(Ok(Part { found: vec![entry], has_more: false }))
+    };
+    let response = export(Format::Csv, "orders", read).now_or_never().expect("nothing waits").expect("a response");
+    let body = to_bytes(response.into_body(), usize::MAX).now_or_never().expect("nothing waits").expect("a body");
+    let text = String::from_utf8_lossy(&body);
+    let records: Vec<_> = Records::new(&text, ',').map(|record| record.expect("valid CSV")).collect();
+    let [header, row] = &records[..] else { panic!("the export has one row: {text}") };
+    ["amount_paid", "amount_credited", "refunded", "amount_lost", "amount_due", "amount_owed"].map(|name| {
+        let column = header.cells.iter().position(|cell| cell == name).expect("the export has the column");
+        row.cell(column).parse().expect("a number")
     })
 }
 
