@@ -23,12 +23,13 @@ use super::{
     session::Session,
 };
 use crate::request::{Cause, CommandReply, CommandRequest, Unavailable};
+use foldhash::HashMap;
 use parking_lot::Mutex;
 use quorate_entity::EntityKey;
 use quorate_net::__private::supervision::{self, Backoff};
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use std::{
-    collections::{BTreeMap, HashMap, VecDeque},
+    collections::{BTreeMap, VecDeque},
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},

@@ -120,9 +120,9 @@ impl Entity for Order {
     }
 
     fn evolve(state: &mut State, event: &Event) {
-        let mut order = OrderState::from(std::mem::take(state));
+        let mut order = OrderState::take_from(state);
         order.apply(event);
-        *state = order.into();
+        order.put_into(state);
     }
 
     fn is_in_progress(state: &State) -> bool {

@@ -9,7 +9,7 @@ use crate::{
     tail::Tail,
 };
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
+use std::{mem, sync::Arc};
 
 /// The stored state of an order.
 ///
@@ -74,7 +74,7 @@ impl State {
     /// CONSERVATION: for each SKU, units returned ≤ shipped, and shipped + cancelled ≤ ordered; refunds ≤ total; the total
     /// equals the sum of the lines.
     pub fn check(&self) -> Result<(), String> {
-        convert(self.clone()).map_err(|damaged| damaged.to_string())?.check()
+        take(&mut self.clone()).map_err(|damaged| damaged.to_string())?.check()
     }
 
     /// The units of a SKU that are sold and wait for a shipment.
@@ -103,59 +103,68 @@ impl OrderState {
     pub(crate) fn of(state: &State) -> Self {
         state.clone().into()
     }
+
+    /// Moves the content out of `state`. [`Self::put_into`] gives it back.
+    #[expect(clippy::expect_used, reason = "a state with a damaged annex is not decoded")]
+    pub(crate) fn take_from(state: &mut State) -> Self {
+        take(state).expect("the state of an order is valid")
+    }
+
+    pub(crate) fn put_into(mut self, state: &mut State) {
+        if let Some(books) = &self.books {
+            let lines = self.details.as_ref().map_or(0, |details| details.items.len());
+            annex::append(&mut self.extras, lines, books);
+        }
+        state.details = self.details;
+        state.status = self.status;
+        state.stock = self.stock;
+        state.payment = self.payment;
+        state.reservations = self.reservations;
+        state.ending = self.ending;
+        state.attention = self.attention.map(|attention| attention.text);
+        state.updated_at_ms = self.updated_at_ms;
+        state.due_ms = self.due_ms;
+        state.shipping = self.shipping;
+        state.later = Tail(Later {
+            extras: self.extras,
+            written_off: self.written_off,
+            shipping_refund: self.shipping_refund,
+            refunded: self.reported_refunds,
+            dispute: self.hold.map(String::from),
+            redacted_at_ms: self.redacted_at_ms,
+        });
+    }
 }
 
 impl From<State> for OrderState {
-    #[expect(clippy::expect_used, reason = "a state with a damaged annex is not decoded")]
-    fn from(state: State) -> Self {
-        convert(state).expect("the state of an order is valid")
+    fn from(mut state: State) -> Self {
+        Self::take_from(&mut state)
     }
 }
 
 impl From<OrderState> for State {
-    fn from(mut order: OrderState) -> Self {
-        if let Some(books) = &order.books {
-            let lines = order.details.as_ref().map_or(0, |details| details.items.len());
-            annex::append(&mut order.extras, lines, books);
-        }
-        Self {
-            details: order.details,
-            status: order.status,
-            stock: order.stock,
-            payment: order.payment,
-            reservations: order.reservations,
-            ending: order.ending,
-            attention: order.attention.map(|attention| attention.text),
-            updated_at_ms: order.updated_at_ms,
-            due_ms: order.due_ms,
-            shipping: order.shipping,
-            later: Tail(Later {
-                extras: order.extras,
-                written_off: order.written_off,
-                shipping_refund: order.shipping_refund,
-                refunded: order.reported_refunds,
-                dispute: order.hold.map(String::from),
-                redacted_at_ms: order.redacted_at_ms,
-            }),
-        }
+    fn from(order: OrderState) -> Self {
+        let mut state = Self::default();
+        order.put_into(&mut state);
+        state
     }
 }
 
-fn convert(state: State) -> Result<OrderState, Damaged> {
-    let Tail(mut later) = state.later;
+fn take(state: &mut State) -> Result<OrderState, Damaged> {
+    let Tail(later) = &mut state.later;
     Ok(OrderState {
         books: annex::take_books(&mut later.extras)?,
-        details: state.details,
-        extras: later.extras,
+        details: state.details.take(),
+        extras: later.extras.take(),
         status: state.status,
         stock: state.stock,
         payment: state.payment,
-        reservations: state.reservations,
-        ending: state.ending,
-        attention: state.attention.map(Attention::from),
-        hold: later.dispute.map(Hold::from),
-        shipping: state.shipping,
-        written_off: later.written_off,
+        reservations: mem::take(&mut state.reservations),
+        ending: state.ending.take(),
+        attention: state.attention.take().map(Attention::from),
+        hold: later.dispute.take().map(Hold::from),
+        shipping: mem::take(&mut state.shipping),
+        written_off: mem::take(&mut later.written_off),
         shipping_refund: later.shipping_refund,
         reported_refunds: later.refunded,
         due_ms: state.due_ms,
