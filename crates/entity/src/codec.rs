@@ -15,7 +15,8 @@ use super::{
     Entity,
     wire::{self, Buffer},
 };
-use checked::{Checked, TOO_DEEP};
+use checked::Checked;
+pub(crate) use checked::TOO_DEEP;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 /// The largest encoded value that is accepted anywhere: command, event, state or reply.
@@ -80,13 +81,6 @@ pub enum Error {
         /// Maximum size, in bytes.
         limit: usize,
     },
-}
-
-impl Error {
-    /// True if the value is nested too deeply to be encoded, or to be decoded again.
-    pub fn is_too_deep(&self) -> bool {
-        matches!(self, Self::Malformed { detail, .. } if detail.ends_with(TOO_DEEP))
-    }
 }
 
 /// Bytes and the version of the encoding they are written in.

@@ -3,7 +3,7 @@
 #[doc(hidden)]
 pub mod format_1;
 
-use crate::{Effect, Retry};
+use crate::{Effect, Retry, codec};
 use serde::Serialize;
 
 impl Effect {
@@ -20,5 +20,13 @@ impl Effect {
         retry: Retry,
     ) -> Self {
         Self::job_with_retry(handler, tag, payload, retry)
+    }
+}
+
+// RELEASED-IS-FOREVER: programs match `codec::Error`, so it gets no variant for this cause. Its text carries the cause.
+impl codec::Error {
+    /// True if the value is nested too deeply to be encoded, or to be decoded again.
+    pub fn is_too_deep(&self) -> bool {
+        matches!(self, Self::Malformed { detail, .. } if detail.ends_with(codec::TOO_DEEP))
     }
 }
