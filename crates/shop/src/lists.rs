@@ -59,8 +59,7 @@ impl WorkFilters {
     fn of(params: &mut Params) -> Result<Self, Problem> {
         Ok(Self {
             payment_status: params.choice("payment_status", &[("due", PaymentFilter::Due)])?,
-            to_ship: params
-                .choice("to_ship", &[("", true), ("true", true), ("1", true), ("false", false), ("0", false)])?,
+            to_ship: params.optional_flag("to_ship")?,
         })
     }
 }

@@ -379,8 +379,13 @@ impl Params {
 
     /// A flag: given without a value, or with `true`, `1`, `false`, `0`.
     pub fn flag(&mut self, name: &'static str) -> Result<bool, Problem> {
-        let words = [("", true), ("true", true), ("1", true), ("false", false), ("0", false)];
-        Ok(self.choice(name, &words)?.unwrap_or(false))
+        Ok(self.optional_flag(name)?.unwrap_or(false))
+    }
+
+    /// Like [`Params::flag`], but `None` if the parameter is absent.
+    #[doc(hidden)]
+    pub fn optional_flag(&mut self, name: &'static str) -> Result<Option<bool>, Problem> {
+        self.choice(name, &[("", true), ("true", true), ("1", true), ("false", false), ("0", false)])
     }
 
     /// Returns a 400 problem if a parameter is left that the route has not taken.
