@@ -234,7 +234,7 @@ async fn a_wait_for_a_change_ends_at_an_owner_that_hands_its_shard_over() {
     let request = QueryRequest { key, query, consistency: Consistency::Linearizable };
     let waiting = tokio::spawn({
         let owner = owner.clone();
-        async move { owner.query(request).await }
+        async move { owner.query(request, None).await }
     });
     let next = hosts.iter().map(|host| host.group().me()).find(|me| *me != owner.group().me()).expect("three replicas");
     let began = Instant::now();

@@ -17,7 +17,7 @@ use crate::{
         entry::{self, Pack, Proposal},
         transfer::moving::Access,
     },
-    replication::{Capacity, Group, Lag, Leadership, Machine as _, transfer},
+    replication::{Capacity, Confirmation, Group, Lag, Leadership, Machine as _, transfer},
     request::{
         Cause, CommandReply, CommandRequest, Consistency, HISTORY_EVENTS_MAX, Query, QueryReply, QueryRequest,
         Unavailable,
@@ -178,8 +178,14 @@ impl ShardHost {
 
     /// The open session, after a check that this node still leads. The error is the node that may lead instead.
     pub async fn leading(&self) -> Result<Arc<Session>, Option<NodeId>> {
+        self.leading_with(None).await
+    }
+
+    async fn leading_with(&self, confirmation: Option<Confirmation>) -> Result<Arc<Session>, Option<NodeId>> {
         match self.session() {
-            Some(session) if self.group.read_barrier().await.is_ok() && self.has_present_rows() => Ok(session),
+            Some(session) if self.group.read_barrier_with(confirmation).await.is_ok() && self.has_present_rows() => {
+                Ok(session)
+            }
             _ => Err(self.not_owner()),
         }
     }
@@ -473,11 +479,11 @@ impl ShardHost {
         self.machine.progress().borrow().1 > 0 && !self.machine.is_barred() && self.machine.access() != Access::Filling
     }
 
-    /// True if this replica may answer a query.
-    pub async fn may_answer(&self, consistency: Consistency) -> bool {
+    /// True if this replica may answer a query. `confirmation` is that of the node that has forwarded it.
+    pub async fn may_answer(&self, consistency: Consistency, confirmation: Option<Confirmation>) -> bool {
         match consistency {
             Consistency::Local => self.has_rows_to_show(),
-            Consistency::Linearizable => self.leading().await.is_ok(),
+            Consistency::Linearizable => self.leading_with(confirmation).await.is_ok(),
         }
     }
 
@@ -489,7 +495,7 @@ impl ShardHost {
         session.command(request).await
     }
 
-    pub async fn query(&self, request: QueryRequest) -> QueryReply {
+    pub async fn query(&self, request: QueryRequest, confirmation: Option<Confirmation>) -> QueryReply {
         if self.machine.is_restoring() {
             return QueryReply::Unavailable(self.restoring());
         }
@@ -498,7 +504,7 @@ impl ShardHost {
             Query::Changed { .. } | Query::NewEvents { .. } => {
                 self.leadership().is_me && self.session_with_quorum().is_some()
             }
-            _ => self.may_answer(request.consistency).await,
+            _ => self.may_answer(request.consistency, confirmation).await,
         };
         if !may_answer {
             return QueryReply::NotOwner { hint: self.not_owner() };

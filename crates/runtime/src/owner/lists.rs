@@ -3,6 +3,7 @@
 use super::ShardHost;
 use crate::{
     replica::lists::{ENTRIES_MAX, ListPart, ListQuery, ListReply, Room},
+    replication::Confirmation,
     request::{Consistency, Unavailable},
 };
 use quorate_entity::EntityKey;
@@ -17,11 +18,17 @@ const ROWS_PER_LOOK: usize = 128;
 
 impl ShardHost {
     /// `lists_version` is the caller's `LIST_QUERY_VERSION`, if the caller has sent it.
-    pub async fn list(&self, asked: &ListQuery, consistency: Consistency, lists_version: Option<u16>) -> ListReply {
+    pub async fn list(
+        &self,
+        asked: &ListQuery,
+        consistency: Consistency,
+        lists_version: Option<u16>,
+        confirmation: Option<Confirmation>,
+    ) -> ListReply {
         if self.machine().is_restoring() {
             return ListReply::Unavailable(self.restoring());
         }
-        if !self.may_answer(consistency).await {
+        if !self.may_answer(consistency, confirmation).await {
             return ListReply::NotOwner { hint: self.not_owner() };
         }
         let Some(known) = self.machine().registry().entity_type(&asked.entity_type) else {

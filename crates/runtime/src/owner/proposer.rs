@@ -1,8 +1,8 @@
 //! Packs the decisions of a shard's actors into log entries, and sends the answers when the entries are committed.
 //!
-//! While `entries_in_flight` entries are in progress, further items are collected for the next one. So entries are
-//! large under high load, and are proposed at once under low load. An idle proposer only waits for the decisions that are
-//! in progress, so that a tell within the shard shares the entry of its cause.
+//! While `entries_in_flight` small entries or a large one are in progress, further items are collected for the next one. So
+//! entries are large under high load, and are proposed at once under low load. An idle proposer only waits for the decisions
+//! that are in progress, so that a tell within the shard shares the entry of its cause.
 
 use super::{
     actor::{Marks, Ticket},
@@ -36,6 +36,10 @@ pub const ITEM_BYTES_MAX: usize = 640 << 10;
 
 /// Maximum number of items that wait for the proposer. Actors wait if there are more.
 const QUEUE_MAX: usize = 4096;
+
+/// No entry is proposed while one with more items is in progress. Such entries show a high load, and further entries would
+/// take processor time from the commands.
+const OVERLAPPED_ITEMS_MAX: usize = 8;
 
 /// Maximum time for which an idle proposer waits for decisions in progress. A further entry would take about as long.
 const DECISIONS_WAIT_MAX: Duration = Duration::from_millis(1);
@@ -259,6 +263,7 @@ impl Proposer {
                     Some((proposer.group.propose(command).await, hash))
                 }
             };
+            let is_large = works.len() > OVERLAPPED_ITEMS_MAX;
             let proposer = proposer.clone();
             supervision::spawn(proposer.tasks.clone().track_future(async move {
                 if supervision::watch(TASK, "proposal", proposer.finish(proposed, works, before, done)).await
@@ -268,6 +273,10 @@ impl Proposer {
                 }
                 drop(slot);
             }));
+            if is_large {
+                // An error means that the entry's task has panicked, which ends the session.
+                let _ = tail.wait_for(Option::is_some).await;
+            }
         }
     }
 

@@ -51,7 +51,7 @@ pub struct Options {
     /// The maximum size of the changes that are packed together into one entry of the Raft log.
     pub pack_bytes: ByteSize,
     /// The maximum number of log entries that one shard replicates at a time. Further changes are collected for the
-    /// next entry.
+    /// next entry. That also happens while an entry with more than 8 changes is in progress.
     pub entries_in_flight: usize,
     /// The maximum number of entities per shard whose state is cached in memory. A large entity counts once more for
     /// each 4 KiB of its stored state.
@@ -108,7 +108,7 @@ impl Default for Options {
             refusals_for: Duration::from_secs(15 * 60),
             pack_count: 512,
             pack_bytes: ByteSize::kib(48),
-            entries_in_flight: 1,
+            entries_in_flight: 4,
             entities_cached: 2_000,
             checkpoint_bytes: ByteSize::kib(512),
             checkpoint_interval: Duration::from_secs(30),

@@ -148,3 +148,32 @@ async fn reads_that_wait_together_share_one_round() {
     let asked = others.map(|replica| replica.confirmations.load(Ordering::SeqCst));
     assert!(asked.iter().all(|requests| *requests <= 1), "{asked:?}");
 }
+
+#[tokio::test]
+async fn forwarded_read_needs_no_round() {
+    let network = Network::new();
+    let [leader, follower, _other] = Replica::three(&network).await;
+    leader.lead().await;
+    network.isolate("1");
+    assert_eq!(leader.group().read_barrier_with(Some(follower.group().confirmation())).await, Ok(()));
+    let own = leader.group().confirmation();
+    assert_eq!(leader.group().read_barrier_with(Some(own)).await, Err(ReadError::NotLeader), "it is no majority");
+}
+
+#[tokio::test]
+async fn follower_that_has_voted_for_another_confirms_no_read() {
+    let network = Network::new();
+    let [leader, other, follower] = Replica::three(&network).await;
+    leader.lead().await;
+    for replica in [&other, &follower] {
+        replica.follows(&leader).await;
+    }
+    network.isolate("1");
+    for replica in [&other, &follower] {
+        replica.group().end_lease(leader.me).await;
+    }
+    other.lead().await;
+    assert!(leader.group().leadership().borrow().is_me);
+    let confirmation = follower.group().confirmation();
+    assert_eq!(leader.group().read_barrier_with(Some(confirmation)).await, Err(ReadError::NotLeader));
+}

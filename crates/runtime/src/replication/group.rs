@@ -12,6 +12,7 @@ use super::{
     messages::{AppendResponse, Appended, Transfer},
     network::{Factory, PeerClient, RpcKind},
     pacing::Pacing,
+    pipeline::wait_for_turn,
     proposal::is_alone,
     quiet::Quiet,
     read_barrier::{LeaderCheck, ReadBarrier},
@@ -19,7 +20,7 @@ use super::{
     stalls::Stalls,
     state_machine::StateMachine,
     transfer::{Incoming, Outgoing},
-    types::{Types, decode, encode},
+    types::{LogId, Types, decode, encode},
 };
 use crate::{
     catalog::LogEnd,
@@ -68,7 +69,8 @@ pub struct Group {
     /// A leader that has heard from no quorum for this long accepts no writes.
     pub(super) silence_max: Duration,
     pub(super) voted_term: VotedTerm,
-    leader_check: Arc<LeaderCheck>,
+    last_appended: watch::Sender<Option<LogId>>,
+    pub(super) leader_check: Arc<LeaderCheck>,
     read_barrier: ReadBarrier,
     pub(super) network: Factory,
     pub(super) incoming: Incoming,
@@ -145,6 +147,7 @@ impl Group {
         let log = LogStore::open(id, storage.clone(), cache_bytes, bytes(options.append_bytes_max), alive.clone())
             .map_err(|e| format!("log of group {}: {e}", id.0))?;
         let voted_term = log.voted_term();
+        let last_appended = log.last_appended();
         let (pacing, rest) = (Pacing::new(), Rest::new(options));
         let factory = Factory {
             group: id,
@@ -155,7 +158,6 @@ impl Group {
             stalls: Stalls::default(),
             rivals: Rivals::default(),
             outgoing: Outgoing::default(),
-            appended: log.appended(),
             rpc_timeout: options.election_max.max(Duration::from_millis(500)),
             snapshot_chunk: bytes(options.snapshot_chunk),
             snapshot_timeout: options.snapshot_timeout,
@@ -181,6 +183,7 @@ impl Group {
             leadership,
             silence_max: options.election_max * 2,
             voted_term,
+            last_appended,
             leader_check,
             read_barrier,
             replicas,
@@ -356,6 +359,7 @@ impl Group {
                 check_append(&request)?;
                 let (term, arrived) = (request.vote.leader_id.term, Instant::now());
                 let commit = complete_commit(&request);
+                wait_for_turn(&request, &self.last_appended).await;
                 let response = self.raft.append_entries(request).await.map_err(io::Error::other)?.into();
                 if !matches!(response, AppendResponse::HigherVote(_)) {
                     self.rest.heard_leader(term, arrived);

@@ -41,8 +41,7 @@ struct Shared {
     append_bytes_max: usize,
     log: Mutex<Log>,
     voted_term: VotedTerm,
-    /// Changes with every append.
-    appended: watch::Sender<()>,
+    last_appended: watch::Sender<Option<LogId>>,
     /// The last field, so that it is dropped after the storage.
     _alive: TaskTrackerToken,
 }
@@ -98,9 +97,9 @@ impl LogStore {
         voted_term.0.store(vote.map_or(0, |vote| vote.leader_id.term), Ordering::SeqCst);
         let durable = last.map_or(0, |id: LogId| id.index());
         let log = Mutex::new(Log { vote, purged, last, durable, ..Log::default() });
-        let appended = watch::Sender::new(());
+        let last_appended = watch::Sender::new(None);
         let shared =
-            Shared { group, storage, cache_bytes_max, append_bytes_max, log, voted_term, appended, _alive: alive };
+            Shared { group, storage, cache_bytes_max, append_bytes_max, log, voted_term, last_appended, _alive: alive };
         Ok(Self(Arc::new(shared)))
     }
 
@@ -108,9 +107,9 @@ impl LogStore {
         self.0.voted_term.clone()
     }
 
-    /// Changes with every append.
-    pub fn appended(&self) -> watch::Receiver<()> {
-        self.0.appended.subscribe()
+    /// The last entry of the last append since the log was opened. It may not be durable yet.
+    pub fn last_appended(&self) -> watch::Sender<Option<LogId>> {
+        self.0.last_appended.clone()
     }
 
     /// The existing entries with `start <= index < end`.
@@ -250,9 +249,9 @@ impl RaftLogStorage<Types> for LogStore {
                 log.push(entry, bytes);
             }
             log.evict(self.0.cache_bytes_max);
+            self.0.last_appended.send_replace(log.last);
             log.epoch
         };
-        self.0.appended.send_replace(());
         if self.0.storage.format().is_none_or(|format| format >= lz4::FORMAT) {
             records.iter_mut().for_each(compress);
         }

@@ -28,6 +28,7 @@ mod messages;
 pub(crate) mod network;
 pub(crate) mod options;
 mod pacing;
+mod pipeline;
 mod proposal;
 pub(crate) mod quiet;
 pub(crate) mod read_barrier;
@@ -48,6 +49,7 @@ pub use machine::{Applied, CommittedEntry, EntryKind, Machine, Position, RowSum,
 pub use network::{PeerClient, RpcKind, Service, parse_raft};
 pub use options::Options;
 pub use proposal::{ProposeError, Proposed};
+pub(crate) use read_barrier::Confirmation;
 pub use replicas::tidy_closed;
 
 /// First byte of every command for [`Group::propose`]. It distinguishes commands from blank and membership entries.

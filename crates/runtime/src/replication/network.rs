@@ -3,13 +3,13 @@
 use super::{
     capacity::Replicas,
     elections::Rivals,
-    log_store::weight,
     messages::{Appended, Candidacy, Transfer},
-    pacing::Pacing,
+    pacing::{Pacing, Request, size},
+    pipeline::{self, Appending, Follower},
     rest::Rest,
     stalls::Stalls,
     transfer::{Checkpoint, Outgoing},
-    types::{SnapshotData, Types, decode, encode_into},
+    types::{LogId, SnapshotData, Types, decode, encode_into},
 };
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::{Stream, future::BoxFuture, stream::BoxStream};
@@ -19,8 +19,8 @@ use openraft::{
     errors::{RPCError, ReplicationClosed, StreamingError, Unreachable},
     network::{Backoff, RPCOption, RaftNetworkFactory, stream_append_sequential, v2::RaftNetworkV2},
     raft::{
-        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
-        VoteRequest, VoteResponse,
+        AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+        VoteResponse,
     },
 };
 use parking_lot::Mutex;
@@ -28,7 +28,6 @@ use quorate_entity::{ClusterId, GroupId, NodeId};
 use quorate_net::transport::{Class, Error, Transport, is_up};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{sync::Arc, time::Duration};
-use tokio::sync::watch;
 
 /// Pause between attempts to replicate to a follower without disk space.
 const FULL_BACKOFF: Duration = Duration::from_secs(1);
@@ -203,8 +202,6 @@ pub(super) struct Factory {
     pub stalls: Stalls,
     pub rivals: Rivals,
     pub outgoing: Outgoing,
-    /// Changes with every append to this node's log.
-    pub appended: watch::Receiver<()>,
     pub rpc_timeout: Duration,
     pub snapshot_chunk: usize,
     pub snapshot_timeout: Duration,
@@ -271,9 +268,6 @@ impl Network {
     }
 }
 
-/// The result of one request of a stream.
-type Appending = Result<AppendResult<Types>, RPCError<Types>>;
-
 /// The follower has no disk space; openraft tries again later.
 #[derive(Debug, thiserror::Error)]
 #[error("the follower has no disk space")]
@@ -288,31 +282,40 @@ fn unreachable<E: std::error::Error + 'static>(error: &E) -> Unreachable<Types> 
     Unreachable::new(error)
 }
 
+impl Follower for Network {
+    fn append(&self, request: Request) -> BoxFuture<'_, Appending> {
+        Box::pin(async move {
+            if self.factory.stalls.has_resigned(request.vote.leader_id.term) {
+                return Err(unreachable(&Resigned).into());
+            }
+            if self.is_for_heartbeats && self.factory.rest.take_voucher(self.target) {
+                return Ok(Ok(request.prev_log_id));
+            }
+            if !request.entries.is_empty() && self.factory.replicas.is_spared(self.target) {
+                return Err(unreachable(&NoSpace).into());
+            }
+            let timeout = self.factory.rpc_timeout + Duration::from_millis((size(&request) / BYTES_PER_MS_MIN) as u64);
+            let Appended { response, is_full } = self.call(RpcKind::Append, Class::Raft, &request, timeout).await?;
+            self.factory.replicas.heard(self.target, is_full);
+            Ok(response.into_result(&request).map_err(|e| unreachable(&e))?)
+        })
+    }
+
+    fn acknowledged(&self, last: LogId) {
+        let Factory { replicas, pacing, .. } = &self.factory;
+        replicas.with_voters(|voters| pacing.acknowledged(self.target, last, voters));
+    }
+
+    fn is_spare(&self) -> bool {
+        self.factory.pacing.is_spare(self.target)
+    }
+}
+
 impl RaftNetworkV2<Types> for Network {
     type SnapshotData = SnapshotData;
 
     async fn append_entries(&mut self, request: AppendEntriesRequest<Types>, _option: RPCOption) -> Appending {
-        if self.factory.stalls.has_resigned(request.vote.leader_id.term) {
-            return Err(unreachable(&Resigned).into());
-        }
-        if self.is_for_heartbeats && self.factory.rest.take_voucher(self.target) {
-            return Ok(Ok(request.prev_log_id));
-        }
-        if !request.entries.is_empty() && self.factory.replicas.is_spared(self.target) {
-            return Err(unreachable(&NoSpace).into());
-        }
-        let bytes: usize = request.entries.iter().map(weight).sum();
-        let timeout = self.factory.rpc_timeout + Duration::from_millis((bytes / BYTES_PER_MS_MIN) as u64);
-        let Appended { response, is_full } = self.call(RpcKind::Append, Class::Raft, &request, timeout).await?;
-        self.factory.replicas.heard(self.target, is_full);
-        let result = response.into_result(&request).map_err(|e| unreachable(&e))?;
-        if !request.entries.is_empty()
-            && let Ok(Some(last)) = result
-        {
-            let Factory { replicas, pacing, .. } = &self.factory;
-            replicas.with_voters(|voters| pacing.acknowledged(self.target, last, voters));
-        }
-        Ok(result)
+        self.append(request).await
     }
 
     fn stream_append<'s, S>(
@@ -326,8 +329,9 @@ impl RaftNetworkV2<Types> for Network {
         if self.is_for_heartbeats {
             return stream_append_sequential(self, requests, option);
         }
-        let requests = self.factory.pacing.pace(self.target, requests, self.factory.appended.clone());
-        stream_append_sequential(self, Box::pin(requests), option)
+        let requests = Box::pin(self.factory.pacing.pace(self.target, requests));
+        let results: BoxStream<'s, Appending> = Box::pin(pipeline::send(self, requests));
+        Box::pin(std::future::ready(Ok(results)))
     }
 
     /// Each attempt reads entries from the log, and a disk may stay full for hours.

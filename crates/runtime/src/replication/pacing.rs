@@ -10,8 +10,12 @@
 //!
 //! The groups of a node flush at the same times. Their requests then share a batch on the link, and an fsync.
 //!
-//! A follower gets one request per round trip. Under full load, the quorum gets a full request each time, so a spare
-//! follower that is behind would never gain on it. That follower gets several requests merged into a large one.
+//! A *notice* is a request without entries, which only tells a follower of a commit. It waits for the next entries, or
+//! for the next flush.
+//!
+//! Only small requests for the quorum are [pipelined](super::pipeline). Under full load, the quorum gets one full request
+//! per round trip, so a spare follower that is behind would never gain on it. That follower gets several requests merged
+//! into a large one.
 
 use super::{
     log_store::weight,
@@ -27,14 +31,14 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, watch},
+    sync::{OwnedSemaphorePermit, Semaphore},
     time::Instant,
 };
 
 /// Time between two flushes. A follower learns of entries and commits at most this late.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(25);
 /// A larger request does not wait for a flush, so that a follower can catch up at full speed.
-const HELD_BYTES_MAX: usize = 16 << 10;
+pub(super) const HELD_BYTES_MAX: usize = 16 << 10;
 /// Maximum number of openraft's requests in one large request.
 const MERGED_REQUESTS_MAX: usize = 4;
 /// Maximum size of a large request. It holds two full requests of the default size, and fits into a frame.
@@ -44,7 +48,7 @@ const LARGE_TIME_MAX: Duration = Duration::from_millis(250);
 /// Maximum number of large requests that a node has in progress. More could fill the window of a link.
 pub(super) const LARGE_REQUESTS_MAX: usize = 2;
 
-type Request = AppendEntriesRequest<Types>;
+pub(super) type Request = AppendEntriesRequest<Types>;
 
 /// The pace of one group's followers. Cheap to clone.
 #[derive(Clone)]
@@ -96,12 +100,16 @@ impl Pacing {
         _ = if is_spare { state.spare.insert(follower) } else { state.spare.remove(&follower) };
     }
 
-    /// Delays and merges the requests for a follower. `appended` changes with every append to the leader's log.
+    /// True if the others had completed a quorum before the follower's last acknowledgement.
+    pub fn is_spare(&self, follower: NodeId) -> bool {
+        self.0.lock().spare.contains(&follower)
+    }
+
+    /// Delays and merges the requests for a follower. Take a request for a spare follower only after its last answer.
     pub fn pace<S: Stream<Item = Request> + Send + Unpin>(
         &self,
         follower: NodeId,
         requests: S,
-        appended: watch::Receiver<()>,
     ) -> impl Stream<Item = Request> + Send + use<S> {
         // A new stream searches for the end of the follower's log, or follows an error.
         self.0.lock().spare.remove(&follower);
@@ -109,8 +117,7 @@ impl Pacing {
             pacing: self.clone(),
             follower,
             requests: requests.fuse(),
-            appended,
-            had_entries: false,
+            is_first: true,
             left_over: None,
             last_sent: None,
             permit: None,
@@ -124,8 +131,8 @@ struct Paced<S> {
     pacing: Pacing,
     follower: NodeId,
     requests: stream::Fuse<S>,
-    appended: watch::Receiver<()>,
-    had_entries: bool,
+    /// The first request searches for the end of the follower's log, so it never waits.
+    is_first: bool,
     /// The next request, if it did not fit into the last one.
     left_over: Option<Request>,
     /// The size of the last request and its start, if it was a full one for a spare follower.
@@ -135,34 +142,40 @@ struct Paced<S> {
 }
 
 impl<S: Stream<Item = Request> + Unpin> Paced<S> {
-    /// The caller has the answer to the last request.
     async fn next(&mut self) -> Option<Request> {
         self.permit = None;
         let bytes_max = self.last_sent.take().map(|(bytes, at)| large_bytes(bytes, at.elapsed()));
-        let is_spare = self.pacing.0.lock().spare.contains(&self.follower);
-        if self.had_entries && !is_spare && self.left_over.is_none() {
-            // The commit of those entries can travel with the next ones. The log exists as long as its replica.
-            let flush = self.pacing.next_multiple(FLUSH_INTERVAL);
-            let _ = tokio::time::timeout_at(flush, self.appended.changed()).await;
-        }
-        self.appended.mark_unchanged();
         let mut request = match self.left_over.take() {
             Some(request) => request,
             None => self.requests.next().await?,
         };
-        if is_spare && size(&request) <= HELD_BYTES_MAX {
+        let is_first = std::mem::take(&mut self.is_first);
+        if !self.pacing.is_spare(self.follower) {
+            if request.entries.is_empty() && !is_first {
+                self.hold_notice(&mut request).await;
+            }
+        } else if size(&request) <= HELD_BYTES_MAX {
             tokio::time::sleep_until(self.pacing.next_multiple(FLUSH_INTERVAL)).await;
             if let Some(Some(later)) = self.requests.next().now_or_never() {
                 merge(&mut request, later);
             }
-        } else if is_spare {
+        } else {
             if let Some(bytes_max) = bytes_max {
                 self.enlarge(&mut request, bytes_max);
             }
             self.last_sent = Some((size(&request), Instant::now()));
         }
-        self.had_entries = !request.entries.is_empty();
         Some(request)
+    }
+
+    /// Merges later requests into a notice, until it has entries or a flush is due.
+    async fn hold_notice(&mut self, notice: &mut Request) {
+        let flush = self.pacing.next_multiple(FLUSH_INTERVAL);
+        while notice.entries.is_empty()
+            && let Ok(Some(later)) = tokio::time::timeout_at(flush, self.requests.next()).await
+        {
+            merge(notice, later);
+        }
     }
 
     /// Adds the requests that are waiting, up to `bytes_max` in all.
@@ -184,7 +197,7 @@ impl<S: Stream<Item = Request> + Unpin> Paced<S> {
     }
 }
 
-fn size(request: &Request) -> usize {
+pub(super) fn size(request: &Request) -> usize {
     request.entries.iter().map(weight).sum()
 }
 

@@ -8,20 +8,24 @@
 //! This is ReadIndex (Ongaro, *Consensus: Bridging Theory and Practice*, 6.4), with a separate request instead of a
 //! heartbeat. The request does not pass through openraft's core on either side, so it is much cheaper.
 //!
+//! A follower that forwards a read answers that question in advance, with a [`Confirmation`]. If it and the leader are a
+//! majority, the read needs no round.
+//!
 //! Invariants:
-//! - A round begins after the reads that it answers.
+//! - A round begins after the reads that it answers, and so does a confirmation.
 //! - A replica that has granted a vote in a later term does not confirm ([`super::log_store::VotedTerm`]).
 //! - No clock is trusted, unless [`super::Options::leader_leases`] is set.
 
 use super::{
-    group::{RaftOf, ReadError},
+    group::{Group, RaftOf, ReadError},
     network::{Factory, RpcKind},
     types::{LogId, Membership, position},
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use openraft::{RaftState, ReadPolicy, ServerState, errors::RaftError};
-use quorate_entity::NodeId;
+use quorate_entity::{GroupId, NodeId};
 use quorate_net::{__private::supervision, transport::Class};
+use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, sync::Arc};
 use tokio::sync::{mpsc, oneshot};
 
@@ -29,6 +33,33 @@ use tokio::sync::{mpsc, oneshot};
 const READS_MAX: usize = 1024;
 
 type Answer = oneshot::Sender<Result<(), ReadError>>;
+
+/// The statement of a replica that it had voted in no later term when it forwarded a read.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct Confirmation {
+    /// During a move to more shards, two nodes can place an entity in different groups.
+    group: GroupId,
+    replica: NodeId,
+    voted_term: u64,
+}
+
+impl Group {
+    /// A confirmation for a read that has already arrived at this node.
+    pub(crate) fn confirmation(&self) -> Confirmation {
+        Confirmation { group: self.id(), replica: self.me(), voted_term: self.voted_term.get() }
+    }
+
+    /// Like [`Group::read_barrier`], but asks nobody if the confirmation completes a majority.
+    pub(crate) async fn read_barrier_with(&self, confirmation: Option<Confirmation>) -> Result<(), ReadError> {
+        if let Some(confirmation) = confirmation.filter(|confirmation| confirmation.group == self.id()) {
+            let leading = self.leader_check.leading().await?;
+            if leading.is_confirmed_by(confirmation) {
+                return self.leader_check.wait_until_applied(&leading).await;
+            }
+        }
+        self.read_barrier().await
+    }
+}
 
 /// Lets concurrent reads share one round of requests.
 pub(super) struct ReadBarrier(mpsc::Sender<Answer>);
@@ -85,9 +116,17 @@ impl LeaderCheck {
 
     /// See [`super::Group::confirm_leadership`].
     pub async fn ask_quorum(&self) -> Result<(), ReadError> {
-        let leading = self.raft.with_raft_state(Leading::of).await.map_err(|e| ReadError::Stopped(e.to_string()))?;
-        let leading = leading.ok_or(ReadError::NotLeader)?;
+        let leading = self.leading().await?;
         self.confirm(&leading).await?;
+        self.wait_until_applied(&leading).await
+    }
+
+    async fn leading(&self) -> Result<Leading, ReadError> {
+        let leading = self.raft.with_raft_state(Leading::of).await.map_err(|e| ReadError::Stopped(e.to_string()))?;
+        leading.ok_or(ReadError::NotLeader)
+    }
+
+    async fn wait_until_applied(&self, leading: &Leading) -> Result<(), ReadError> {
         let applied = self.raft.watch_apply_progress().wait_until_ge(&Some(leading.read_index)).await;
         applied.map(drop).map_err(|e| ReadError::Stopped(e.to_string()))
     }
@@ -137,6 +176,10 @@ impl Leading {
             read_index,
             membership: state.membership_state.effective().clone(),
         })
+    }
+
+    fn is_confirmed_by(&self, confirmation: Confirmation) -> bool {
+        confirmation.voted_term <= self.term && self.is_majority(&BTreeSet::from([self.me, confirmation.replica.0]))
     }
 
     /// During a change of voters, a majority of both sets is needed.

@@ -1,6 +1,9 @@
 //! Sends list queries to shards.
 
-use super::router::{Router, SendFailure, Target, pause};
+use super::{
+    forwarding,
+    router::{Router, SendFailure, Target, pause},
+};
 use crate::{
     replica::lists::{ListPart, ListReply, ListRequest},
     replication::Service,
@@ -33,29 +36,32 @@ impl Router {
         match self.reader(request.group, request.consistency, attempt) {
             Target::Nobody => nobody,
             Target::Here(host) => {
-                let answer = host.list(&request.asked, request.consistency, Some(version));
+                let answer = host.list(&request.asked, request.consistency, Some(version), None);
                 tokio::time::timeout_at(deadline, answer).await.unwrap_or(nobody)
             }
-            Target::Node(node) => match self.send(node, Service::List, &(request, version), deadline).await {
-                Ok(reply) => reply,
-                Err(SendFailure::Overloaded) => nobody,
-                Err(SendFailure::NotSent | SendFailure::Lost) => {
-                    self.learn(request.group, None);
-                    nobody
+            Target::Node(node) => {
+                let confirmed = self.confirmed(node, request.group, (request, version));
+                match self.send(node, Service::List, &confirmed, deadline).await {
+                    Ok(reply) => reply,
+                    Err(SendFailure::Overloaded) => nobody,
+                    Err(SendFailure::NotSent | SendFailure::Lost) => {
+                        self.learn(request.group, None);
+                        nobody
+                    }
                 }
-            },
+            }
         }
     }
 
     /// Handles a peer's request. Never forwards it.
     pub async fn handle_list(&self, body: Bytes) -> Result<Bytes, String> {
-        let (request, version) = match wire::decode::<(ListRequest, u16)>("request", &body) {
-            Ok((request, version)) => (request, Some(version)),
+        let (request, version, confirmation) = match forwarding::decode::<(ListRequest, u16), _>(&body) {
+            Ok(((request, version), confirmation)) => (request, Some(version), confirmation),
             // A caller of protocol 5 leaves the version out if its link has only just opened.
-            Err(_) => (wire::decode("request", &body).map_err(|e| e.to_string())?, None),
+            Err(_) => (wire::decode("request", &body).map_err(|e| e.to_string())?, None, None),
         };
         let reply = match self.host(request.group) {
-            Some(host) => host.list(&request.asked, request.consistency, version).await,
+            Some(host) => host.list(&request.asked, request.consistency, version, confirmation).await,
             None => ListReply::NotOwner { hint: None },
         };
         wire::encode("reply", &reply).map(Bytes::from).map_err(|e| e.to_string())

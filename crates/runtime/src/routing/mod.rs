@@ -2,7 +2,7 @@
 
 mod actors;
 mod backup;
-mod deadlines;
+mod forwarding;
 mod inspection;
 mod lists;
 mod router;

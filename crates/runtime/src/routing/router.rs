@@ -4,7 +4,7 @@
 //! A request with an unknown outcome is repeated only if its cause or its idempotency key makes that safe. Otherwise
 //! the caller is told that the outcome is unknown.
 
-use super::deadlines;
+use super::forwarding;
 use crate::{
     catalog::{Layout, Layouts, Placement, View},
     clock::deadline_after,
@@ -73,7 +73,7 @@ struct Inner {
     measure: Measure,
     /// See [`OtherShards::short_of_space`].
     short_of_space: Mutex<Option<String>>,
-    hosts: RwLock<HashMap<GroupId, Arc<ShardHost>>>,
+    hosts: RwLock<foldhash::HashMap<GroupId, Arc<ShardHost>>>,
     hints: Mutex<HashMap<GroupId, NodeId>>,
     /// The entity type that is stored in the catalog's group and not in a shard.
     catalog_type: &'static str,
@@ -377,7 +377,7 @@ impl Router {
         match self.target(group, attempt) {
             Target::Nobody => QueryReply::NotOwner { hint: None },
             Target::Here(host) => {
-                let answer = tokio::time::timeout_at(deadline, host.query(request.clone())).await;
+                let answer = tokio::time::timeout_at(deadline, host.query(request.clone(), None)).await;
                 answer.unwrap_or(QueryReply::NotOwner { hint: None })
             }
             Target::Node(node) => self.ask(node, group, request, deadline).await,
@@ -387,7 +387,7 @@ impl Router {
     /// Asks this node's replica, or any other if there is none here.
     async fn try_local(&self, group: GroupId, attempt: u32, request: &QueryRequest, deadline: Instant) -> QueryReply {
         if let Some(host) = self.showing(group) {
-            return host.query(request.clone()).await;
+            return host.query(request.clone(), None).await;
         }
         match self.any_replica(group, attempt) {
             Some(node) => self.ask(node, group, request, deadline).await,
@@ -396,7 +396,7 @@ impl Router {
     }
 
     async fn ask(&self, node: NodeId, group: GroupId, request: &QueryRequest, deadline: Instant) -> QueryReply {
-        match self.send(node, Service::Query, request, deadline).await {
+        match self.send(node, Service::Query, &self.confirmed(node, group, request), deadline).await {
             Ok(reply) => reply,
             Err(_) => {
                 self.0.hints.lock().remove(&group);
@@ -491,7 +491,7 @@ impl Router {
 
     /// Handles a peer's command. Never forwards it, so requests cannot go in circles.
     pub async fn handle_command(&self, body: Bytes) -> Result<Bytes, String> {
-        let (request, left) = deadlines::decode::<CommandRequest>(&body).map_err(|e| e.to_string())?;
+        let (request, left) = forwarding::decode_with_deadline::<CommandRequest>(&body).map_err(|e| e.to_string())?;
         let reply = match self.host_for_command(&request.key) {
             Ok(host) => tokio::time::timeout(left, host.command(request)).await.unwrap_or(CommandReply::Unknown),
             Err(reply) => reply,
@@ -501,9 +501,9 @@ impl Router {
 
     /// Handles a peer's query. Never forwards it.
     pub async fn handle_query(&self, body: Bytes) -> Result<Bytes, String> {
-        let request: QueryRequest = wire::decode("request", &body).map_err(|e| e.to_string())?;
+        let (request, confirmation): (QueryRequest, _) = forwarding::decode(&body).map_err(|e| e.to_string())?;
         let reply = match self.group_of(&request.key).map(|group| self.host(group)) {
-            Ok(Some(host)) => host.query(request).await,
+            Ok(Some(host)) => host.query(request, confirmation).await,
             Ok(None) => QueryReply::NotOwner { hint: None },
             Err(why) => QueryReply::Unavailable(why),
         };

@@ -2,7 +2,7 @@
 //! failure, the caller goes on with commands and queries, which find the owner and name reasons.
 
 use super::{
-    deadlines,
+    forwarding,
     router::{Router, Target},
 };
 use crate::{
@@ -108,7 +108,7 @@ impl Router {
         let host;
         // The block keeps the request out of this future.
         let settled = {
-            let (request, left) = deadlines::decode::<SettleRequest>(request)?;
+            let (request, left) = forwarding::decode_with_deadline::<SettleRequest>(request)?;
             host = match self.host_for_command(&request.command.key) {
                 Ok(host) => host,
                 Err(reply) => return wire::encode("reply", &SettleReply::from(reply)),

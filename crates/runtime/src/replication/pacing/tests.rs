@@ -47,8 +47,8 @@ fn spare_follower_replaces_one_that_it_overtakes() {
 #[tokio::test]
 async fn only_small_requests_for_a_spare_follower_are_merged() {
     for (follower, bytes, entries) in [(SLOW, 10, 2), (FAST, 10, 1), (SLOW, HELD_BYTES_MAX, 1)] {
-        let (pacing, (sender, requests), appended) = (Pacing::new(), mpsc::unbounded(), watch::Sender::new(()));
-        let mut paced = Box::pin(pacing.pace(follower, requests, appended.subscribe()));
+        let (pacing, (sender, requests)) = (Pacing::new(), mpsc::unbounded());
+        let mut paced = Box::pin(pacing.pace(follower, requests));
         for follower in [FAST, SLOW] {
             pacing.acknowledged(follower, at(1), &[[1, 2, 3].into()]);
         }
@@ -61,11 +61,32 @@ async fn only_small_requests_for_a_spare_follower_are_merged() {
     }
 }
 
+/// A request without entries, which commits the last entry.
+fn notice(last: u64) -> Request {
+    Request { entries: Vec::new(), ..append(last + 1, 0) }
+}
+
+#[tokio::test]
+async fn notice_travels_with_the_next_entry_or_with_the_next_flush() {
+    let (sender, requests) = mpsc::unbounded();
+    let mut paced = Box::pin(Pacing::new().pace(FAST, requests));
+    sender.unbounded_send(notice(1)).unwrap();
+    assert!(paced.next().now_or_never().is_some(), "the first request of a stream does not wait");
+
+    sender.unbounded_send(notice(1)).unwrap();
+    assert!(paced.next().now_or_never().is_none());
+    sender.unbounded_send(append(2, 10)).unwrap();
+    let sent = paced.next().now_or_never().flatten().unwrap();
+    assert_eq!((sent.prev_log_id, sent.entries.len()), (Some(at(1)), 1));
+
+    sender.unbounded_send(notice(2)).unwrap();
+    assert_eq!(paced.next().await.unwrap().leader_commit, Some(at(2)));
+}
+
 /// The entries of each request for a follower that lacks eight entries of this size.
 async fn requests_for_backlog(pacing: &Pacing, follower: NodeId, bytes: usize) -> Vec<Vec<u64>> {
-    let appended = watch::Sender::new(());
     let backlog = stream::iter((2..10).map(move |index| append(index, bytes)));
-    let paced = pacing.pace(follower, backlog, appended.subscribe());
+    let paced = pacing.pace(follower, backlog);
     for follower in [FAST, SLOW] {
         pacing.acknowledged(follower, at(1), &[[1, 2, 3].into()]);
     }

@@ -257,8 +257,15 @@ async fn no_entry_is_applied_ahead_of_an_installation() {
     let commit = Some(at(next.term, next.index));
     let mut later =
         Box::pin(append(&replica, LAST.term, next.index..next.index + 1, Some(at(LAST.term, LAST.index)), commit));
-    assert_eq!(later.as_mut().now_or_never(), None);
-    assert_eq!(replica.raft.with_raft_state(|state| state.local_committed().copied()).await, Ok(commit));
+    let is_committed = async {
+        while replica.raft.with_raft_state(|state| state.local_committed().copied()).await != Ok(commit) {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    tokio::select! {
+        _ = &mut later => panic!("it is held"),
+        waited = tokio::time::timeout(PATIENCE, is_committed) => waited.expect("the later entry is committed"),
+    }
     assert!(replica.machine.applied().position < Some(LAST));
     faults.release();
     assert_eq!(ask(&replica, snapshot.last_request(FIRST)).await, Reply::Ended(vote()));
