@@ -36,6 +36,7 @@ mod requests;
 mod rush;
 mod settings;
 mod singleton;
+mod split;
 mod stall;
 mod summary;
 mod tell_order;
@@ -129,14 +130,19 @@ struct Args {
 enum Command {
     /// Count the work of operations in a cluster without faults, and print the totals as JSON
     Count(counts::Count),
+    /// Count the round trips and syncs that an operation waits for, and print the means as JSON
+    Waits(counts::Waits),
 }
 
 fn main() -> ExitCode {
     let mut args = Args::parse();
-    if let Some(Command::Count(count)) = args.command.take() {
+    if let Some(command) = args.command.take() {
         // The log's spans are a part of the work.
         quorate_telemetry::init(&Default::default(), None).expect("the process has no subscriber yet");
-        let totals = simulate(0, async move || count.run().await);
+        let totals = simulate(0, async move || match command {
+            Command::Count(count) => count.run().await,
+            Command::Waits(waits) => waits.run().await,
+        });
         return totals.inspect(|totals| println!("{totals}")).map_or(ExitCode::FAILURE, |_| ExitCode::SUCCESS);
     }
     let Some(seed) = args.seed else { return many::run(&args) };
@@ -256,5 +262,6 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     let (backups, wrong) = taken.check(&world, &history, &loads, seed).await;
     found.extend(wrong);
     found.extend(rush::check(seed).await);
+    found.extend(split::check(seed).await);
     (Summary { faults, backups, ..Summary::of(&history) }, found)
 }

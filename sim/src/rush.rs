@@ -71,14 +71,7 @@ fn settings() -> Settings {
     config.cluster.replication_factor = 3;
     config.shard.entries_in_flight = 1;
     config.shard.pack_count = PACK_COUNT;
-    Settings {
-        founders: 3,
-        round_trip: ROUND_TRIP,
-        config,
-        first_priority: 1,
-        has_short_journal: false,
-        is_planned: false,
-    }
+    Settings::fixed(3, ROUND_TRIP, config)
 }
 
 /// Returns the first violation.

@@ -22,6 +22,11 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// The settings of a cluster that a check starts for itself.
+    pub fn fixed(founders: usize, round_trip: Duration, config: Config) -> Self {
+        Self { founders, round_trip, config, first_priority: 1, has_short_journal: false, is_planned: false }
+    }
+
     pub fn draw(seed: u64, founders: Option<usize>) -> Self {
         let random = &mut StdRng::seed_from_u64(seed ^ 0x5E77);
         let drawn = one_of(random, &[3, 3, 3, 3, 4, 5]);
@@ -34,7 +39,7 @@ impl Settings {
         shard.checkpoint_interval = Duration::from_millis(one_of(random, &[300, 1_000, 3_000]));
         shard.checkpoint_bytes = ByteSize::kib(one_of(random, &[1, 32, 512]));
         shard.entities_cached = one_of(random, &[8, 2_000]);
-        shard.entries_in_flight = one_of(random, &[1, 1, 4]);
+        shard.entries_in_flight = one_of(random, &[1, 4, 4]);
         shard.pack_count = one_of(random, &[2, 512]);
         shard.idle_timeout = Duration::from_secs(one_of(random, &[1, 5]));
         replication.entries_kept = one_of(random, &[0, 4, 16, 64, 1 << 18]);

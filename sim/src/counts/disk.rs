@@ -8,8 +8,8 @@ use quorate_storage::{
 };
 use std::{fs, ops::Range, path::Path, sync::Arc, time::Duration};
 use tokio::{
-    sync::mpsc,
-    time::{Instant, sleep_until},
+    sync::{mpsc, watch},
+    time::{Instant, sleep, sleep_until},
 };
 
 const SYNC_TAKES: Duration = Duration::from_millis(1);
@@ -23,15 +23,35 @@ struct Store {
     written: mpsc::UnboundedSender<(Instant, Done)>,
 }
 
+/// A store whose syncs overlap.
 pub fn open(dir: &Path) -> Arc<dyn Storage> {
-    let (written, mut waiting) = mpsc::unbounded_channel::<(Instant, Done)>();
+    let (store, mut waiting) = Store::open(dir);
     tokio::spawn(async move {
         while let Some((at, done)) = waiting.recv().await {
             sleep_until(at + SYNC_TAKES).await;
             done(Ok(()));
         }
     });
-    Arc::new(Store { real: SledStorage::open(dir, &Options::default()).expect("the store opens"), written })
+    store
+}
+
+/// A store that syncs like the journal: a write that arrives during a sync waits for the next one.
+pub fn open_with_serial_syncs(dir: &Path, sync_takes: watch::Receiver<Duration>) -> Arc<dyn Storage> {
+    let (store, mut waiting) = Store::open(dir);
+    tokio::spawn(async move {
+        let mut writes = Vec::new();
+        while waiting.recv_many(&mut writes, usize::MAX).await > 0 {
+            let time = *sync_takes.borrow();
+            // A sleep takes until the next tick of the timer, even if its time has passed.
+            if !time.is_zero() {
+                sleep(time).await;
+            }
+            for (_, done) in writes.drain(..) {
+                done(Ok(()));
+            }
+        }
+    });
+    store
 }
 
 /// Runs the merges that wait for the end of a burst of writes, so that they count. In virtual time, only a write wakes the
@@ -59,6 +79,13 @@ fn wait_for_merges() {
 }
 
 impl Store {
+    /// The receiver gets each write that has ended, with its time.
+    fn open(dir: &Path) -> (Arc<Self>, mpsc::UnboundedReceiver<(Instant, Done)>) {
+        let (written, waiting) = mpsc::unbounded_channel();
+        let real = SledStorage::open(dir, &Options::default()).expect("the store opens");
+        (Arc::new(Self { real, written }), waiting)
+    }
+
     /// Waits in real time for the write that `submit` begins, and calls `done` later, in virtual time.
     fn wait_for(&self, submit: impl FnOnce(Done), done: Done) {
         let (ended, result) = std::sync::mpsc::sync_channel(1);

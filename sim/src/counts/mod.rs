@@ -4,8 +4,10 @@
 
 mod disk;
 mod meter;
+mod waits;
 mod workloads;
 
+pub use waits::Waits;
 pub use workloads::Workload;
 
 use crate::{
@@ -18,7 +20,7 @@ use quorate::{
     Cluster, Config,
     cluster::{Environment, Phase},
 };
-use quorate_net::{membership, transport};
+use quorate_net::{membership, transport::memory::Network};
 use quorate_storage::Storage;
 use serde_json::Value;
 use std::{ops::Range, path::PathBuf, sync::Arc, time::Duration};
@@ -50,7 +52,11 @@ impl Count {
     /// Returns the totals of all nodes, and the number of operations.
     pub async fn run(&self) -> Value {
         let stores: Vec<_> = (0..self.nodes.into()).map(|i| disk::open(&self.folder.join(name(i)))).collect();
-        let nodes = start_nodes(self.nodes, &stores).await;
+        let configure = |config: &mut Config| {
+            config.cluster.shards = 2 * self.nodes;
+            config.shard.checkpoint_interval = CHECKPOINT_INTERVAL;
+        };
+        let nodes = start_nodes(&Network::new(), &stores, configure).await;
         let routers: Vec<_> = nodes.iter().map(|node| node.node_router(&quorate::http::Options::default())).collect();
         let clients = (0..self.clients).zip(routers.iter().cycle());
         let mut clients = join_all(clients.map(|(number, router)| Client::new(self.workload, number, router))).await;
@@ -71,16 +77,15 @@ async fn operate(clients: Vec<Client>, rounds: Range<usize>) -> Vec<Client> {
     clients
 }
 
-async fn start_nodes(count: u16, stores: &[Arc<dyn Storage>]) -> Vec<Cluster> {
-    let (network, gossip) = (transport::memory::Network::new(), membership::memory::Network::new(0));
+async fn start_nodes(network: &Network, stores: &[Arc<dyn Storage>], configure: impl Fn(&mut Config)) -> Vec<Cluster> {
+    let gossip = membership::memory::Network::new(0);
     let mut nodes = Vec::new();
     for (i, storage) in stores.iter().cloned().enumerate() {
         let mut config = Config::for_node(name(i), "");
         config.node.listen = address(i);
         config.node.http = String::new();
-        config.node.seeds = (0..count.into()).map(address).collect();
-        config.cluster.shards = 2 * count;
-        config.shard.checkpoint_interval = CHECKPOINT_INTERVAL;
+        config.node.seeds = (0..stores.len()).map(address).collect();
+        configure(&mut config);
         let environment = Environment { storage, network: network.clone(), gossip: Some(gossip.clone()) };
         let builder = quorate::work::register(quorate::shop::register(Cluster::simulated(config, environment)));
         nodes.push(builder.start().await.expect("a node starts"));

@@ -18,6 +18,8 @@ pub enum Workload {
     Order,
     /// The write of a new document
     Document,
+    /// A linearizable read of a stock
+    Read,
     /// A task that is enqueued, leased and completed
     Task,
     /// The commit of one step of a leased workflow
@@ -26,7 +28,7 @@ pub enum Workload {
 
 pub struct Client {
     workload: Workload,
-    number: usize,
+    pub number: usize,
     router: Router,
     run: Lease,
 }
@@ -54,7 +56,7 @@ impl Client {
     pub async fn new(workload: Workload, number: usize, router: &Router) -> Self {
         let mut client = Self { workload, number, router: router.clone(), run: Lease::default() };
         match workload {
-            Workload::Order => {
+            Workload::Order | Workload::Read => {
                 client.send("PUT", &format!("/v1/inventory/sku-{number}"), &[], r#"{"on_hand":1000000}"#).await;
             }
             Workload::Step => {
@@ -73,6 +75,7 @@ impl Client {
             match self.workload {
                 Workload::Order => self.order(&key).await,
                 Workload::Document => _ = self.send("PUT", &format!("/v1/documents/users/{key}"), &[], DOCUMENT).await,
+                Workload::Read => _ = self.send("GET", &format!("/v1/inventory/sku-{}", self.number), &[], "").await,
                 Workload::Task => self.task(&key).await,
                 Workload::Step => self.step(round + 1).await,
             }
