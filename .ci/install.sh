@@ -75,6 +75,19 @@ need_oldest_rust() {
         "rust=$version" "rust-std-$(uname -m)-unknown-linux-gnu=$version"
 }
 
+# conda-forge has the standard libraries of other systems only for some versions of Rust.
+need_cross_compilers() { # TARGET...
+    local version=1.94 prefix target libraries=()
+    prefix=$programs-cross-$version
+    PATH=$prefix/bin:$prefix-zig/bin:$prefix-zigbuild/bin:$PATH
+    [[ ! -x $prefix-zigbuild/bin/cargo-zigbuild ]] || return 0
+    has micromamba || { echo "error: install micromamba" >&2; return 1; }
+    for target in "$(uname -m)-unknown-linux-gnu" "$@"; do libraries+=("rust-std-$target=$version"); done
+    micromamba create --yes --quiet --no-deps --prefix "$prefix" --channel conda-forge "rust=$version" "${libraries[@]}"
+    micromamba create --yes --quiet --prefix "$prefix-zig" --channel conda-forge zig=0.15
+    python3 -m pip install --quiet --no-deps --target "$prefix-zigbuild" "cargo-zigbuild==0.24.1"
+}
+
 # The manual's site, and its diagrams. tests/docs/manual/run calls this.
 need_mdbook() {
     local mdbook=0.5.2 mermaid=0.17.0 prefix

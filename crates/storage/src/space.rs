@@ -12,7 +12,10 @@
 //! ended can start again.
 
 use super::{Options, access, any_state::open_bytes, faults::Faults};
-use rustix::fs::{FallocateFlags, fallocate, statvfs};
+use rustix::{
+    fs::{FallocateFlags, fallocate, statvfs},
+    io::Errno,
+};
 use std::{
     fs::{self, File, OpenOptions},
     io::{self, ErrorKind},
@@ -301,8 +304,10 @@ fn keep_reserve(dir: &Path, bytes: u64) -> io::Result<bool> {
 /// Allocates disk space for the file. Setting only its length would not reserve any.
 fn allocate(file: &File, bytes: u64) -> io::Result<()> {
     match fallocate(file, FallocateFlags::empty(), 0, bytes) {
-        // Some file systems do not support this.
-        Err(rustix::io::Errno::OPNOTSUPP) => super::journal::segment::wipe(file, 0, bytes),
+        // Some file systems do not support this. The two errors differ only on macOS.
+        Err(error) if [Errno::OPNOTSUPP, Errno::NOTSUP].contains(&error) => {
+            super::journal::segment::wipe(file, 0, bytes)
+        }
         other => Ok(other?),
     }
 }

@@ -28,6 +28,8 @@ use std::{
 const LINE_EVERY: Duration = Duration::from_secs(5);
 /// Begins the error of a run that has started. That error is the last line of the output.
 const NOT_PASSED: &str = "the run did not pass";
+const NEEDS_LINUX: &str = "`chaos` needs Linux, because it gives each node loopback addresses of its own and reads \
+                           /proc; run it in a Linux container or virtual machine";
 
 /// The decisions before the run starts.
 pub(super) struct Begun {
@@ -38,6 +40,9 @@ pub(super) struct Begun {
 /// Chooses the plan and the network. For a run in its own namespace, this process is restarted there, with
 /// [`args::Chaos::left_network`].
 pub(super) fn begin(args: &args::Chaos) -> Result<Begun, Failure> {
+    if !cfg!(target_os = "linux") {
+        return Err(Failure::operation(NEEDS_LINUX));
+    }
     // Check the plan first, so that an invalid plan is the only error reported.
     let scenario = scenario(args)?;
     if let Some(binary) = args.binary.as_ref().filter(|binary| !binary.is_file()) {
