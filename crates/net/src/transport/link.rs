@@ -68,6 +68,8 @@ struct State {
     closed: bool,
     /// Incoming requests are answered "overloaded".
     draining: bool,
+    /// The peer drains. It could close the link before a further request arrives, whose outcome would then be unknown.
+    is_peer_draining: bool,
     /// The last report of the peer, and the last one of this node.
     heard: Report,
     told: Report,
@@ -90,6 +92,7 @@ impl Link {
             last_heard: Instant::now(),
             closed: false,
             draining: false,
+            is_peer_draining: false,
             heard: Report::default(),
             told: Report::default(),
         };
@@ -148,6 +151,9 @@ impl Link {
         if state.closed || state.draining {
             return Err(Error::NotConnected(node));
         }
+        if state.is_peer_draining {
+            return Err(Error::Overloaded(node));
+        }
         state.correlation += 1;
         let correlation = state.correlation;
         if state.outbox.push_request(class, correlation, deadline, envelope, body).is_err() {
@@ -185,12 +191,14 @@ impl Link {
 
     /// Handles a batch. After an error, the link must be closed.
     pub fn receive(self: &Arc<Self>, links: &Links, (header, frames, batch_len): Arrived) -> Result<(), Malformed> {
-        if header.flags & ACK_WANTED != 0 {
+        let is_peer_draining = header.flags & ACK_WANTED != 0;
+        if is_peer_draining {
             self.slot.is_stopping.store(true, Ordering::Relaxed);
         }
         let (wake, draining) = {
             let mut state = self.state.lock();
             state.last_heard = Instant::now();
+            state.is_peer_draining |= is_peer_draining;
             let room = state.outbox.acknowledged(header.ack)?;
             let speak = state.outbox.consume(&header, batch_len)?;
             (room || speak, state.draining)

@@ -54,6 +54,8 @@ pub(super) struct Outbox {
     /// Bytes handed to the line, and the part of them that the peer has consumed.
     sent: u64,
     acked: u64,
+    /// The end of the last batch that a stopping node must see acknowledged: one with frames, or the first that asks.
+    awaited: u64,
     /// Position up to which the peer's bytes were consumed, and the last such position that was sent to the peer.
     consumed: u64,
     told: u64,
@@ -78,6 +80,7 @@ impl Outbox {
             raft_streak: 0,
             sent: 0,
             acked: 0,
+            awaited: 0,
             consumed: 0,
             told: 0,
             speak: false,
@@ -155,11 +158,14 @@ impl Outbox {
         if batch.len() == frame::HEADER_BYTES && !speak {
             return None;
         }
+        self.sent += batch.len() as u64;
+        if batch.len() > frame::HEADER_BYTES || self.ask && !self.has_asked {
+            self.awaited = self.sent;
+        }
         self.speak = false;
         self.has_asked |= self.ask;
         self.ask = false;
         self.told = self.consumed;
-        self.sent += batch.len() as u64;
         Some(batch)
     }
 
@@ -195,9 +201,10 @@ impl Outbox {
         Ok(self.speak || self.ack_due())
     }
 
-    /// Returns `true` if everything was sent and acknowledged.
+    /// Returns `true` if all frames were sent and acknowledged. Later heartbeats do not count, because a slow link always
+    /// has one on its way.
     pub fn drained(&self) -> bool {
-        self.raft.items.is_empty() && self.commands.items.is_empty() && self.in_transit() == 0
+        self.raft.items.is_empty() && self.commands.items.is_empty() && self.acked >= self.awaited
     }
 
     fn in_transit(&self) -> u64 {

@@ -107,6 +107,28 @@ async fn delay_adds_to_the_round_trip() {
 }
 
 #[tokio::test]
+async fn node_behind_a_slow_and_busy_link_closes_without_a_lost_request() {
+    let options = Options { heartbeat_interval: Duration::from_millis(20), ..Options::default() };
+    let pair = Pair::start(Kind::Memory, options, Arc::new(Obedient::default())).await;
+    let network = pair.network.clone().unwrap();
+    network.delay(&pair.a.peer.address, &pair.b.peer.address, Duration::from_millis(50));
+    network.delay(&pair.b.peer.address, &pair.a.peer.address, Duration::from_millis(50));
+    let mut closed = std::pin::pin!(timeout(PATIENCE, pair.b.transport.close(PATIENCE * 2)));
+    let mut requests = Vec::new();
+    loop {
+        let request = pair.a.transport.request(pair.b.peer.node, Class::Command, Bytes::from_static(b"x"), PATIENCE);
+        requests.push(tokio::spawn(request));
+        if let Ok(closed) = timeout(Duration::from_millis(5), &mut closed).await {
+            break closed.expect("it does not wait for its timeout");
+        }
+    }
+    for request in requests {
+        let result = request.await.unwrap();
+        assert!(matches!(result, Ok(_) | Err(Error::Overloaded(_) | Error::NotConnected(_))), "{result:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_reset_link_comes_back() {
     let (pair, network) = pair().await;
     let mut view = pair.a.transport.links();

@@ -23,13 +23,12 @@ use crate::replica::{
         scan::{Pairs, Scan},
     },
 };
-use foldhash::HashSet;
 use parking_lot::Mutex;
 use quorate_entity::{EntityKey, ShardId};
 use quorate_net::__private::supervision::guard;
 use quorate_storage::Error;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, HashSet},
     sync::atomic::{AtomicUsize, Ordering},
 };
 
