@@ -73,7 +73,7 @@ struct Inner {
     measure: Measure,
     /// See [`OtherShards::short_of_space`].
     short_of_space: Mutex<Option<String>>,
-    hosts: RwLock<foldhash::HashMap<GroupId, Arc<ShardHost>>>,
+    hosts: RwLock<HashMap<GroupId, Arc<ShardHost>>>,
     hints: Mutex<HashMap<GroupId, NodeId>>,
     /// The entity type that is stored in the catalog's group and not in a shard.
     catalog_type: &'static str,
