@@ -107,7 +107,7 @@ impl LogStore {
         self.0.voted_term.clone()
     }
 
-    /// The last entry of the last append since the log was opened. It may not be durable yet.
+    /// The end of the last append or snapshot since the log was opened. It may not be durable yet.
     pub fn last_appended(&self) -> watch::Sender<Option<LogId>> {
         self.0.last_appended.clone()
     }
@@ -303,6 +303,7 @@ impl RaftLogStorage<Types> for LogStore {
         };
         let write = Write::Purge { group: self.0.group, upto: position(&upto).index, mark: encode(&upto)?.into() };
         if moves_the_end {
+            self.0.last_appended.send_replace(Some(upto));
             // openraft acknowledges a snapshot after this. A replica that loses its rows votes by its log alone, so the log
             // must have the snapshot's position by then.
             return self.0.storage.write(write).await.map_err(io::Error::other);

@@ -1,7 +1,7 @@
 //! [`Gathering`]: a waiting worker gets the tasks of a busy client together.
 //!
-//! A shard commits one log entry at a time. If each task were leased and completed alone, a client that enqueues one after
-//! the other would wait behind two more entries for each. So a worker's request waits a little, but only while more tasks
+//! Each log entry has a fixed cost. If each task were leased and completed alone, a client that enqueues one after
+//! the other would compete with two more entries for each. So a worker's request waits a little, but only while more tasks
 //! keep coming. The first task after a pause is leased at once, and so is a backlog.
 
 use parking_lot::Mutex;
