@@ -17,6 +17,8 @@ const STORED_WITHIN: Duration = Duration::from_secs(30);
 const BACKLOG_ENDS_WITHIN: Duration = Duration::from_secs(10);
 /// A burst of changes may be ahead of the checkpoints for this long.
 const BURST: Duration = Duration::from_secs(1);
+/// Refusals belong to one backlog if less than this lies between them. A shard can take two checkpoints in that time.
+const BACKLOG_GAP_MAX: Duration = Duration::from_millis(500);
 /// A request for a checkpoint may have no effect, for example if its replica is barred just then.
 const WAITING_CHECKPOINTS_MAX: u32 = 4;
 /// The kinds of rows that each replica writes at its own time: progress, hash, receipts, and versions of lists.
@@ -41,7 +43,8 @@ pub async fn watch_backlogs(world: Arc<World>, points: &Points) {
             waited > BURST && requests > WAITING_CHECKPOINTS_MAX
         } else {
             let now = Instant::now();
-            let began = backlogs.get(&slot).filter(|(_, last)| now - *last < BURST).map_or(now, |(began, _)| *began);
+            let began =
+                backlogs.get(&slot).filter(|(_, last)| now - *last < BACKLOG_GAP_MAX).map_or(now, |(began, _)| *began);
             backlogs.insert(slot, (began, now));
             now - began > BURST
         };
