@@ -80,20 +80,39 @@ async fn put_stock(client: &Client, skus: &[String], on_hand: i64) {
 async fn compete_for_a_delivery(client: &Client, skus: &[String]) -> Value {
     counters::count(BACKORDERS);
     put_stock(client, skus, 0).await;
+    let was_upgraded = support(client, Feature::QueuedBaskets).all(|is_supported| is_supported);
     let backorder = || place(client, skus, json!({"payment": "external", "backorder": true}));
     let orders: [Value; 2] = tokio::join!(backorder(), backorder()).into();
     let [one, other] = orders.map(|order| format!("/v1/orders/{}", text(&order["id"])));
+    // A backorder from before an upgrade and one from after it may wait for each other until a further delivery.
+    if !was_upgraded && support(client, Feature::QueuedBaskets).any(|is_supported| is_supported) {
+        cancel(client, &other).await;
+        put_stock(client, skus, UNITS).await;
+        return client.until(&one, is_served).await;
+    }
     put_stock(client, skus, UNITS).await;
     // If they block each other, the load does not end.
-    let is_served = |order: &Value| order["status"] == "confirmed";
     let (served, waiting) = tokio::select! {
         biased;
         served = client.until(&one, is_served) => (served, &other),
         served = client.until(&other, is_served) => (served, &one),
     };
-    client.write(client.request("POST", &format!("{waiting}/cancel"), json!({})), &[200]).await;
-    client.until(waiting, is_settled).await;
+    cancel(client, waiting).await;
     served
+}
+
+async fn cancel(client: &Client, order: &str) {
+    client.write(client.request("POST", &format!("{order}/cancel"), json!({})), &[200]).await;
+    client.until(order, is_settled).await;
+}
+
+fn is_served(order: &Value) -> bool {
+    order["status"] == "confirmed"
+}
+
+/// For each node that runs, whether it uses the feature.
+fn support(client: &Client, feature: Feature) -> impl Iterator<Item = bool> {
+    client.world.nodes().into_iter().map(move |up| up.cluster.supports(feature))
 }
 
 /// Returns the order that has got the units.
