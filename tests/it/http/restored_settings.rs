@@ -45,6 +45,9 @@ async fn shop_with(options: &Options, nodes: usize) -> Shop {
 async fn backup_with(options: &Options) -> Vec<u8> {
     let old = shop_with(options, 1).await;
     old.stock("mug", 100).await;
+    // Unlike a real node, one in memory is ready before the catalog has its settings.
+    let has_settings = || async { String::from_utf8_lossy(&take(&old, 0).await).contains("\"gateway.kind\"") };
+    wait_until("a backup has the settings", PATIENCE, has_settings).await;
     let file = take(&old, 0).await;
     old.stop().await;
     file
