@@ -45,12 +45,16 @@ async fn shop_with(options: &Options, nodes: usize) -> Shop {
 async fn backup_with(options: &Options) -> Vec<u8> {
     let old = shop_with(options, 1).await;
     old.stock("mug", 100).await;
-    // Unlike a real node, one in memory is ready before the catalog has its settings.
-    let has_settings = || async { String::from_utf8_lossy(&take(&old, 0).await).contains("\"gateway.kind\"") };
-    wait_until("a backup has the settings", PATIENCE, has_settings).await;
-    let file = take(&old, 0).await;
+    let file = take_with_settings(&old).await;
     old.stop().await;
     file
+}
+
+/// Unlike a real node, one in memory is ready before the catalog has its settings.
+async fn take_with_settings(shop: &Shop) -> Vec<u8> {
+    let has_settings = || async { String::from_utf8_lossy(&take(shop, 0).await).contains("\"gateway.kind\"") };
+    wait_until("a backup has the settings", PATIENCE, has_settings).await;
+    take(shop, 0).await
 }
 
 /// Places an order through a node, and returns its path.
@@ -200,7 +204,7 @@ async fn cluster_in_an_upgrade_records_nothing_and_restores_only_its_own_kind_of
     let gateway = gateway().await;
     let old = shop_in_upgrade(&options(&gateway)).await;
     old.stock("mug", 1).await;
-    let file = take(&old, 0).await;
+    let file = take_with_settings(&old).await;
     assert_eq!(old.get(STATUS).await_answer().await.is(200).body["backups"], Value::Null);
     let catalog = old.get("/admin/v1/entities/_catalog/cluster").await_answer().await.is(200);
     assert!(!catalog.text.contains("upkeep"), "{}", catalog.text);

@@ -108,7 +108,8 @@ async fn delay_adds_to_the_round_trip() {
 
 #[tokio::test]
 async fn node_behind_a_slow_and_busy_link_closes_without_a_lost_request() {
-    let options = Options { heartbeat_interval: Duration::from_millis(20), ..Options::default() };
+    // A heartbeat is always on its way. A report, which follows every fifth one, is not.
+    let options = Options { heartbeat_interval: Duration::from_millis(80), ..Options::default() };
     let pair = Pair::start(Kind::Memory, options, Arc::new(Obedient::default())).await;
     let network = pair.network.clone().unwrap();
     network.delay(&pair.a.peer.address, &pair.b.peer.address, Duration::from_millis(50));
