@@ -41,7 +41,8 @@ def defined_name(statement: ast.stmt) -> str:
 @pytest.fixture
 def program(tmp_path: Path) -> Path:
     """Imports each released name in all three ways."""
-    lines = []
+    # With Django 6, the settings decide which tasks framework the backend imports.
+    lines = ["from django.conf import settings", "settings.configure()"]
     for number, (module, names) in enumerate(released_names().items()):
         package, _, last = module.rpartition(".")
         if module == "quorate_client.django.default_app":
@@ -105,8 +106,8 @@ def test_exceptions_keep_the_names_that_journals_have() -> None:
     # An exception has the first released path of its module, also if it was added after the module had moved.
     first_paths: dict[object, str] = {}
     for module, names in released_names().items():
-        # This import would change all apps of the process. The module has no exception.
-        for name in () if module == "quorate_client.django.apps" else names:
+        # These modules have no exception. Some need a project's settings, and one changes all apps of the process.
+        for name in () if module.split(".")[1:2] == ["django"] else names:
             imported = importlib.import_module(module)
             path = first_paths.setdefault(imported, module)
             member = getattr(imported, name)
