@@ -105,9 +105,10 @@ def test_exceptions_keep_the_names_that_journals_have() -> None:
     short = {"Fail", "Cancelled", "Reject", "StepFailedError", "ChildFailedError"}
     # An exception has the first released path of its module, also if it was added after the module had moved.
     first_paths: dict[object, str] = {}
+    # These have no exception. `apps` would change all apps of the process, and the backend needs a project's settings.
+    left_out = {f"quorate_client.django.{name}" for name in ("apps", "backend", "task_results", "tasks_api")}
     for module, names in released_names().items():
-        # These modules have no exception. Some need a project's settings, and one changes all apps of the process.
-        for name in () if module.split(".")[1:2] == ["django"] else names:
+        for name in () if module in left_out else names - {"TaskBackend"}:
             imported = importlib.import_module(module)
             path = first_paths.setdefault(imported, module)
             member = getattr(imported, name)
