@@ -257,6 +257,17 @@ async fn what_is_not_done_by_its_deadline_is_given_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn task_whose_retry_would_miss_its_deadline_fails_with_its_last_error() {
+    let retry = Retry { backoff_min_ms: 3_600_000, backoff_max_ms: 3_600_000, ..Retry::default() };
+    let queue = TaskQueue { retry, deadline: Some(Duration::from_secs(60)), ..TaskQueue::default() };
+    let cluster = desk(1).task_handler("never", never).task_queue("never", queue).start().await.expect("starts");
+    run(&cluster, "d", task("never", "a")).await;
+    let (_, result) = &ends(&cluster, "d", 1, "no retry fits before the deadline").await[0];
+    assert_eq!(result.as_ref().expect_err("given up"), "not done by its deadline; the last attempt: not today");
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_deadline_cuts_an_attempt_short() {
     let handler = |_: TaskContext, _: Mail| std::future::pending::<Result<String, TaskError>>();
     let cluster = desk(1).task_handler("hangs", handler).start().await.expect("starts");
