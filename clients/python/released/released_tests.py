@@ -1,7 +1,8 @@
 """Runs the tests of the last release that have been changed or deleted, in their released form, with today's client.
 
 They run in a copy of the release, so they also have its helpers, examples and documents. The tests in differences.txt
-must fail, and all others must pass. This module is also the plugin that tells pytest so. It needs git's history.
+must fail, those in flaky.txt do not run, and all others must pass. This module is also the plugin that tells pytest so.
+It needs git's history.
 """
 
 from __future__ import annotations
@@ -30,14 +31,18 @@ TESTS_PER_PROCESS = 20
 def run(checkout: Path, *, nightly: bool = False) -> bool:
     """True if the released tests have the expected outcomes."""
     commit = _lines(checkout / "tests/releases/releases.txt")[-1].split()[1]
-    listed = [test for test in _differences(checkout) if test.startswith("nightly_") == nightly]
+    listed, flaky = (_listed(checkout, name, nightly=nightly) for name in ("differences.txt", "flaky.txt"))
     with tempfile.TemporaryDirectory(prefix="quorate-released-") as folder:
         client = _copy_release(checkout, commit, Path(folder))
         tests = changed_tests(client / "tests", checkout / CLIENT / "tests", "nightly_" if nightly else "test_")
         print(f"{len(tests)} tests of {commit} have been changed or deleted", flush=True)
-        if stale := [test for test in listed if test.partition("[")[0] not in tests]:
+        stale = [test for test in listed if test.partition("[")[0] not in tests]
+        if stale := stale + [test for test in flaky if test not in tests]:
             print(_stale(stale), file=sys.stderr)
             return False
+        for test in flaky:
+            print(f"{test} does not run in its released form, because flaky.txt lists it", flush=True)
+        tests = [test for test in tests if test not in flaky]
         return not tests or _run_tests(client, tests, listed)
 
 
@@ -79,14 +84,14 @@ def _copy_release(checkout: Path, commit: str, folder: Path) -> Path:
     return folder / CLIENT
 
 
-def _differences(checkout: Path) -> list[str]:
+def _listed(checkout: Path, name: str, *, nightly: bool) -> list[str]:
     tests = []
-    for line in _lines(checkout / CLIENT / "released/differences.txt"):
+    for line in _lines(checkout / CLIENT / "released" / name):
         test, _, reason = line.partition(" # ")
         if not reason:
-            raise SystemExit(f"error: differences.txt needs a reason after `{line}`, as in `TEST # REASON`")
+            raise SystemExit(f"error: {name} needs a reason after `{line}`, as in `TEST # REASON`")
         tests.append(test.strip())
-    return tests
+    return [test for test in tests if test.startswith("nightly_") == nightly]
 
 
 def _lines(path: Path) -> list[str]:
@@ -95,7 +100,7 @@ def _lines(path: Path) -> list[str]:
 
 
 def _stale(tests: list[str]) -> str:
-    return f"remove from differences.txt, because the last release has no such changed test: {', '.join(tests)}"
+    return f"remove these entries, because the last release has no such changed test: {', '.join(tests)}"
 
 
 if __name__ == "__main__":

@@ -78,8 +78,10 @@ async def test_a_child_gets_an_input_that_is_larger_than_a_commit_after_any_cras
     async def parent(ctx):
         await ctx.send(child.with_options(key="only"), text)
 
-    async def scenario():
+    async def scenario(env):
         await (await parent.start()).get(timeout=30)
+        # The parent may end before its child exists.
+        await env.settle()
         await child.handle("only").get(timeout=30)
         assert (await child.handle("only").info())["unread_signals"] == 0
 

@@ -67,6 +67,8 @@ def checkout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     for command in ("init -q", "add .", "-c user.name=Ada -c user.email=ada@example.org commit -qm Release"):
         subprocess.run(["git", *command.split()], cwd=tmp_path, check=True)
     (tmp_path / "clients/python/released").mkdir()
+    for name in ("differences.txt", "flaky.txt"):
+        (tmp_path / "clients/python/released" / name).touch()
     (tmp_path / "tests/releases").mkdir(parents=True)
     (tmp_path / "tests/releases/releases.txt").write_text("0.1 older 1\n0.2 HEAD 2\n# A comment.\n")
     return tmp_path
@@ -97,3 +99,21 @@ def test_a_difference_needs_a_reason(checkout: Path) -> None:
     (checkout / "clients/python/released/differences.txt").write_text(PRICE)
     with pytest.raises(SystemExit, match="needs a reason"):
         released_tests.run(checkout)
+
+
+@pytest.mark.parametrize(
+    ("edit", "listed", "passes", "output"),
+    [
+        (("10", "11"), PRICE, True, f"{PRICE} does not run in its released form"),
+        (("10", "11"), f"{PRICE}[plan0]", False, "no such changed test"),
+        (("", ""), PRICE, False, "no such changed test"),
+    ],
+    ids=["corrected", "one-case", "unchanged"],
+)
+def test_a_flaky_test_is_left_out_only_after_its_correction(
+    checkout: Path, capfd: pytest.CaptureFixture[str], edit: tuple[str, str], listed: str, passes: bool, output: str
+) -> None:
+    write(checkout / "clients/python", *edit)
+    (checkout / "clients/python/released/flaky.txt").write_text(f"{listed} # It has a race.")
+    assert released_tests.run(checkout) == passes
+    assert output in "".join(capfd.readouterr())
