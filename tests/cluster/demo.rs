@@ -5,7 +5,7 @@ use quorate_client::node::Client;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::{fs, process::Stdio};
-use tempfile::TempDir;
+use tempfile::{NamedTempFile, TempDir};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, BufReader, Lines},
     process::{Child, ChildStdout, Command},
@@ -73,6 +73,12 @@ fn value_of<'a>(flag: &str, arguments: &'a [String]) -> &'a str {
     arguments.iter().skip_while(|argument| *argument != flag).nth(1).expect(flag)
 }
 
+/// True if a process that nobody has reaped has closed its ports. Its command line is empty earlier than that.
+fn has_ended(pid: Pid) -> bool {
+    let status = fs::read_to_string(format!("/proc/{}/status", pid.as_raw_nonzero())).expect("it is not reaped");
+    status.contains("State:\tZ") && status.contains("Threads:\t1\n")
+}
+
 async fn has(url: &str, path: &str) -> bool {
     Client::new(url).expect("a URL").get(path).await.is_ok_and(|response| response.is_success())
 }
@@ -126,20 +132,25 @@ async fn demo_fails_if_an_acknowledged_order_is_missing() {
     let nodes = demo.nodes();
     nodes.iter().for_each(|(pid, _)| kill_process(*pid, Signal::KILL).expect("it runs"));
     for (pid, _) in &nodes {
-        let threads = format!("/proc/{}/task", pid.as_raw_nonzero());
-        let has_ended = || async { demo.nodes().is_empty() && fs::read_dir(&threads).expect("a zombie").count() == 1 };
-        wait_until("the node has ended", PATIENCE, has_ended).await;
+        wait_until("the node has ended", PATIENCE, || async { has_ended(*pid) }).await;
     }
     let mut empty = Vec::new();
     for (_, arguments) in &nodes {
         fs::remove_dir_all(value_of("--data-dir", arguments)).expect("a data directory");
+        let log = NamedTempFile::new().expect("a temporary file");
         let mut command = Command::from(quorate(arguments));
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
-        empty.push(command.spawn().expect("it starts"));
+        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log.reopen().expect("a file")).kill_on_drop(true);
+        empty.push((command.spawn().expect("it starts"), log));
     }
     for (_, arguments) in &nodes {
         let url = format!("http://{}", value_of("--http", arguments));
-        wait_until("the empty node is ready", PATIENCE, || has(&url, "/readyz")).await;
+        let is_ready = || {
+            for (node, log) in &mut empty {
+                assert_eq!(node.try_wait().expect("a status"), None, "{:?}", fs::read_to_string(log.path()));
+            }
+            has(&url, "/readyz")
+        };
+        wait_until("the empty node is ready", PATIENCE, is_ready).await;
     }
     demo.signal(Signal::CONT);
 
