@@ -73,7 +73,7 @@ fn value_of<'a>(flag: &str, arguments: &'a [String]) -> &'a str {
     arguments.iter().skip_while(|argument| *argument != flag).nth(1).expect(flag)
 }
 
-/// True if a process that nobody has reaped has closed its ports. Its command line is empty earlier than that.
+/// True if the process is a zombie, so its ports are closed. An empty command line does not prove that.
 fn has_ended(pid: Pid) -> bool {
     let status = fs::read_to_string(format!("/proc/{}/status", pid.as_raw_nonzero())).expect("it is not reaped");
     status.contains("State:\tZ") && status.contains("Threads:\t1\n")

@@ -37,7 +37,8 @@ def run(checkout: Path, *, nightly: bool = False) -> bool:
         tests = changed_tests(client / "tests", checkout / CLIENT / "tests", "nightly_" if nightly else "test_")
         print(f"{len(tests)} tests of {commit} have been changed or deleted", flush=True)
         stale = [test for test in listed if test.partition("[")[0] not in tests]
-        if stale := stale + [test for test in flaky if test not in tests]:
+        stale += [test for test in flaky if test not in tests]
+        if stale:
             print(_stale(stale), file=sys.stderr)
             return False
         for test in flaky:
