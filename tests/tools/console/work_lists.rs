@@ -48,6 +48,59 @@ async fn tabs_show_the_units_to_ship_and_the_unpaid_orders() {
 }
 
 #[tokio::test]
+async fn list_that_cannot_be_loaded_shows_no_orders_of_the_previous_one() {
+    let _turn = turn().await;
+    let (cluster, mut browser) = shop().await;
+    let node = cluster.node(0);
+    let shipped = place(node, json!({})).await;
+    act(node, &shipped, "fulfillments", json!({})).await;
+    open_tab(&mut browser, "All", &[&shipped]).await;
+    browser.read("ada").await;
+
+    browser.evaluate("var realFetch = fetch; fetch = () => Promise.reject(new Error('offline')); 1").await;
+    browser.press("To ship").await;
+    browser.read("This node does not answer").await;
+    assert_eq!(browser.evaluate("says('ada')").await, false);
+
+    browser.evaluate("fetch = realFetch; 1").await;
+    open_tab(&mut browser, "All", &[&shipped]).await;
+    browser.read("ada").await;
+    close(browser).await;
+}
+
+#[tokio::test]
+async fn next_page_of_a_list_opens_at_its_top() {
+    let _turn = turn().await;
+    let (cluster, mut browser) = shop().await;
+    // The second page is as long as the first, so the browser has no reason of its own to scroll.
+    for _ in 0..51 {
+        place(cluster.node(0), json!({})).await;
+    }
+    browser.visit("orders").await;
+    browser.wait("says('Older orders') && (scrollTo(0, document.body.scrollHeight), scrollY > 0)").await;
+    browser.press("Older orders").await;
+    browser.wait("frame.dataQuery.after !== undefined && scrollY === 0").await;
+    close(browser).await;
+}
+
+#[tokio::test]
+async fn staff_are_warned_before_they_ship_an_order_that_is_refunded_in_full() {
+    let _turn = turn().await;
+    let (cluster, mut browser) = shop().await;
+    let node = cluster.node(0);
+    for (refund, is_warned) in [(2499, false), (2500, true)] {
+        let id = place(node, json!({})).await;
+        act(node, &id, "refunds", euros(refund)).await;
+        browser.visit(&format!("orders/{id}")).await;
+        browser.press("Ship").await;
+        browser.read_in("dialog", "2 items will be marked as shipped").await;
+        assert_eq!(browser.evaluate("textOf('dialog').includes('refunded or credited in full')").await, is_warned);
+        confirm(&mut browser, "Mark as shipped").await;
+    }
+    close(browser).await;
+}
+
+#[tokio::test]
 async fn staff_credit_an_invoice_undo_a_payment_and_correct_the_address() {
     let _turn = turn().await;
     let (cluster, mut browser) = shop().await;
