@@ -43,25 +43,25 @@ def measure(sides: list[Side], args: argparse.Namespace) -> list[Cost]:
             stack.enter_context(ready_nodes(side.binary, ["http.drain_delay=0s", *side.settings])) for side in sides
         ]
         if args.workload in BENCH_WORKLOADS:
-            return with_bench(clusters, args)
+            return with_bench(clusters, args.after.resolve(), args.workload, args.clients, args.seconds)
         return with_workers(clusters, [PythonApp(work.PROGRAM, side.client) for side in sides], args)
 
 
-def with_bench(clusters: list[Nodes], args: argparse.Namespace) -> list[Cost]:
+def with_bench(clusters: list[Nodes], binary: Path, workload: str, clients: int, seconds: int) -> list[Cost]:
     def totals() -> list[Totals]:
-        return [Totals.read(nodes, READS if args.workload == "read" else ORDERS) for nodes in clusters]
+        return [Totals.read(nodes, READS if workload == "read" else ORDERS) for nodes in clusters]
 
     def load(nodes: Nodes) -> None:
-        bench(args.after.resolve(), nodes.url(0), args.clients, args.seconds + MARGIN_SECONDS, workload=args.workload)
+        bench(binary, nodes.url(0), clients, seconds + MARGIN_SECONDS, workload=workload)
 
     with ThreadPoolExecutor() as pool:
         loads = [pool.submit(load, nodes) for nodes in clusters]
         wait_until(
             "all clusters take requests, or a load has failed",
-            lambda: all(one.requests > args.clients for one in totals()) or any(one.done() for one in loads),
+            lambda: all(one.requests > clients for one in totals()) or any(one.done() for one in loads),
         )
         first = totals()
-        time.sleep(args.seconds)
+        time.sleep(seconds)
         last = totals()
         for running in loads:
             running.result()

@@ -4,7 +4,7 @@ import re
 import time
 from dataclasses import dataclass
 from pathlib import Path
-from urllib.request import ProxyHandler, build_opener
+from urllib.request import HTTPSHandler, ProxyHandler, build_opener
 
 from harness.nodes import Nodes
 from scenarios.scale.usage import ENTRIES, ORDERS, cpu_seconds, total
@@ -25,8 +25,9 @@ class Totals:
     def read(nodes: Nodes, requests: str = ORDERS) -> "Totals":
         """`requests` is a pattern for the series that count the load's requests."""
         metrics = ""
+        opener = build_opener(ProxyHandler({}), HTTPSHandler(context=nodes.tls))
         for node in range(nodes.count):
-            with build_opener(ProxyHandler({})).open(f"{nodes.url(node)}/metrics", timeout=30) as answer:
+            with opener.open(f"{nodes.url(node)}/metrics", timeout=30) as answer:
                 metrics += answer.read().decode()
         used = sum(cpu_seconds(process.pid) for process in nodes.processes)
         return Totals(time.monotonic(), used, total(ENTRIES, metrics), total(requests, metrics))

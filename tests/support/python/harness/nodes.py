@@ -1,5 +1,5 @@
 """Quorate nodes on loopback. Each can be ended and started again."""
-import contextlib, http.client, json, os, shutil, signal, tempfile
+import contextlib, http.client, json, os, shutil, signal, ssl, tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -17,6 +17,9 @@ class Nodes(Servers):
         self.count = count
         self.ports = [(free_ports(1), free_ports(1)) for _ in range(count)]
         self.processes = [None] * count
+        self.tls: ssl.SSLContext | None = None
+        if any(one.startswith("http.tls.") for one in settings):
+            self.tls = ssl.create_default_context(cafile=os.environ.get("QUORATE_CA_FILE"))
 
     def start_all(self):
         for i in range(self.count):
@@ -38,10 +41,15 @@ class Nodes(Servers):
         self.processes[i].wait()
 
     def url(self, i):
-        return f"http://127.0.0.1:{self.ports[i][1]}"
+        return f"{'https' if self.tls else 'http'}://127.0.0.1:{self.ports[i][1]}"
+
+    def connect(self, i: int, timeout: float = 5.0) -> http.client.HTTPConnection:
+        if self.tls:
+            return http.client.HTTPSConnection("127.0.0.1", self.ports[i][1], timeout=timeout, context=self.tls)
+        return http.client.HTTPConnection("127.0.0.1", self.ports[i][1], timeout=timeout)
 
     def call(self, i, method, path, body=None, timeout=5.0, headers=None):
-        connection = http.client.HTTPConnection("127.0.0.1", self.ports[i][1], timeout=timeout)
+        connection = self.connect(i, timeout)
         try:
             connection.request(method, path, json.dumps(body) if body is not None else None,
                                {"content-type": "application/json", **(headers or {})})
