@@ -63,9 +63,13 @@ impl Disks {
         assert!(shell.status().expect("a shell").success(), "{command}");
     }
 
-    /// Fills the node's disk.
+    /// Takes the space that is free now. Writing until the disk is full could also take the node's reserve, if the
+    /// node gave it up meanwhile.
     fn fill(&self, node: &Node) {
-        self.run(r#"! cat /dev/zero > "$0/fill""#, node);
+        // `head` fails if the node has taken some of that space first.
+        const SCRIPT: &str = r#"head -c $(df -B1 --output=avail "$0" | tail -1) /dev/zero > "$0/fill"
+            test -s "$0/fill""#;
+        self.run(SCRIPT, node);
     }
 
     fn free(&self, node: &Node) {
