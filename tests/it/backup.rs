@@ -353,6 +353,19 @@ async fn a_restore_that_breaks_off_goes_on_with_the_same_file_and_gives_way_to_a
     breaks_off_and_goes_on(3).await;
 }
 
+/// A replica that lags shows the empty state from before the restore, and never a part of the backup.
+async fn assert_hides_the_restore(node: &Cluster) {
+    let began = Instant::now();
+    loop {
+        match node.entity::<Account>(account(0)).state(Consistency::Local).await {
+            Err(Unavailable::Restoring { .. }) => return,
+            Ok(before) if before.version == 0 => assert!(began.elapsed() < PATIENCE, "the replica still lags"),
+            other => panic!("half of it is not shown: {other:?}"),
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
 async fn breaks_off_and_goes_on(shards: u16) {
     let cluster = start(3).await;
     open_accounts(&cluster).await;
@@ -371,8 +384,7 @@ async fn breaks_off_and_goes_on(shards: u16) {
         assert!(matches!(cut, RestoreError::Damaged(_)), "{cut}");
         let asked = into.entity::<Account>(account(0)).ask(Command::Open).await;
         assert!(matches!(asked, Err(AskError::Unavailable(Unavailable::Restoring { .. }))), "{asked:?}");
-        let read = into.on_node(part).entity::<Account>(account(0)).state(Consistency::Local).await;
-        assert!(matches!(read, Err(Unavailable::Restoring { .. })), "half of it is not shown: {read:?}");
+        assert_hides_the_restore(&into.on_node(part)).await;
     }
     let first = put(&into, &file).await.expect("it goes on");
     let again = put(&into.on_node(2), &file).await.expect("it is there");

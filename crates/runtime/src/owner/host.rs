@@ -524,6 +524,10 @@ impl ShardHost {
         if self.machine.is_barred() {
             return QueryReply::NotOwner { hint: self.not_owner() };
         }
+        // A restore may have begun during the read.
+        if self.machine.is_restoring() {
+            return QueryReply::Unavailable(self.restoring());
+        }
         answer.unwrap_or_else(|error| {
             tracing::error!(shard = %self.shard(), %error, "a query failed");
             QueryReply::Unavailable(Unavailable::NoQuorum { shard: self.shard() })

@@ -44,7 +44,12 @@ impl ShardHost {
                 false => Unavailable::caller_too_old(all, detail),
             });
         }
-        self.walk_rebuilt(asked).await.map_or_else(ListReply::Unavailable, ListReply::Part)
+        let part = self.walk_rebuilt(asked).await;
+        // A restore may have begun during the walk.
+        if self.machine().is_restoring() {
+            return ListReply::Unavailable(self.restoring());
+        }
+        part.map_or_else(ListReply::Unavailable, ListReply::Part)
     }
 
     /// Walks the list after the rebuilds that its rows wait for, and once more if its entries have waited for some.

@@ -410,6 +410,7 @@ impl ShardMachine {
         self.0.access.send_if_modified(|before| std::mem::replace(before, now) != now);
     }
 
+    /// The caller holds the state's lock, so that whoever has read a row of a restore also sees this flag.
     fn note_restoring(&self, now: bool) {
         self.0.restoring.send_if_modified(|before| std::mem::replace(before, now) != now);
     }
@@ -492,7 +493,7 @@ impl Machine for ShardMachine {
         let mut replies = Vec::with_capacity(entries.len());
         let mut changed = Vec::new();
         let at = entries.last().map(|e| e.position);
-        let (grew, timers, restoring) = {
+        let (grew, timers) = {
             let mut state = self.0.state.lock();
             let (effects, next_timer) = (state.meta.next_effect, state.timers.next_at_ms());
             let mut scans = self.0.wanted_scans.lock();
@@ -503,14 +504,13 @@ impl Machine for ShardMachine {
             if state.has_waiting_rebuilds() {
                 self.0.rebuild_wanted.notify_one();
             }
-            let restoring = state.is_restoring();
+            self.note_restoring(state.is_restoring());
             self.0.stopped_count.store(state.stopped.len(), Ordering::Release);
             self.0.hold.set(state.hold.stage());
             self.note_access(state.moving.access());
             let grew = state.outbox.last_key_value().is_some_and(|(last, _)| *last > effects);
-            (grew, state.timers.next_at_ms() != next_timer, restoring)
+            (grew, state.timers.next_at_ms() != next_timer)
         };
-        self.note_restoring(restoring);
         if let Some(at) = at {
             self.0.progress.send_replace((at.term, at.index));
         }

@@ -128,17 +128,16 @@ impl ShardMachine {
     pub(super) async fn install_received(self, received: Box<dyn SnapshotSink>, applied: Applied) -> Result<(), Error> {
         let mut staging = self.0.writing.lock().await;
         let (fresh, stored) = self.switch_to(received, &applied, &mut staging).await?;
-        let restoring = fresh.is_restoring();
         self.0.stopped_count.store(fresh.stopped.len(), Ordering::Release);
         self.0.hold.set(fresh.hold.stage());
         self.note_access(fresh.moving.access());
         {
             let mut state = self.0.state.lock();
             *state = fresh;
+            self.note_restoring(state.is_restoring());
             self.0.standing.send_replace(Standing { stored, ..Standing::default() });
         }
         self.0.auditor.forget();
-        self.note_restoring(restoring);
         let at = applied.position.map_or((0, 0), |p| (p.term, p.index));
         *self.0.checkpoint.lock() = Some(applied);
         self.0.progress.send_replace(at);
