@@ -3,6 +3,7 @@
 mod salvage;
 mod stores;
 
+use crate::support::harness::wait_until;
 use futures::{FutureExt, StreamExt, future::join_all, stream};
 use quorate::{
     Builder, Cluster, Context, Decision, Effect, Entity,
@@ -355,15 +356,14 @@ async fn a_restore_that_breaks_off_goes_on_with_the_same_file_and_gives_way_to_a
 
 /// A replica that lags shows the empty state from before the restore, and never a part of the backup.
 async fn assert_hides_the_restore(node: &Cluster) {
-    let began = Instant::now();
-    loop {
+    wait_until("the replica knows of the restore", PATIENCE, || async {
         match node.entity::<Account>(account(0)).state(Consistency::Local).await {
-            Err(Unavailable::Restoring { .. }) => return,
-            Ok(before) if before.version == 0 => assert!(began.elapsed() < PATIENCE, "the replica still lags"),
+            Err(Unavailable::Restoring { .. }) => true,
+            Ok(before) if before.version == 0 => false,
             other => panic!("half of it is not shown: {other:?}"),
         }
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    })
+    .await;
 }
 
 async fn breaks_off_and_goes_on(shards: u16) {

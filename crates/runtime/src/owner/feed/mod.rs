@@ -53,9 +53,14 @@ impl ShardHost {
             FeedAsk::Read(_) | FeedAsk::Set(_) | FeedAsk::Succession(_) => self.leading().await.ok(),
         };
         let Some(session) = session else { return Answer::NotOwner { hint: self.not_owner() } };
-        tokio::select! {
+        let answered = tokio::select! {
             () = session.stop.cancelled() => Answer::NotOwner { hint: self.not_owner() },
             answer = answer(&session, ask) => answer,
+        };
+        match answered {
+            // A restore may have begun during the read.
+            Answer::Feed(FeedAnswer::Page(_)) if self.machine().is_restoring() => Answer::Unavailable(self.restoring()),
+            answered => answered,
         }
     }
 }
