@@ -5,6 +5,7 @@ mod dead_letters;
 mod documents;
 mod effects;
 mod expiry;
+mod gone_workers;
 mod hold;
 mod key_prefix;
 mod owners;

@@ -10,7 +10,7 @@ use quorate_http::{
 };
 use quorate_runtime::{__private::supervision, cluster::Idempotency};
 use std::time::Duration;
-use tokio::{sync::oneshot, time::Instant};
+use tokio::{runtime::Handle, sync::oneshot, time::Instant};
 
 /// The longest wait. A request with a longer one is answered earlier.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -40,7 +40,26 @@ pub trait Leases: Sized + Send + 'static {
     fn give_back(self, api: &Api, request: &LeaseRequest) -> impl Future<Output = ()> + Send;
 }
 
-type Client<L> = oneshot::Sender<Result<L, Problem>>;
+/// An answer on its way to the client. If the client goes away before it takes the leases, they are given back.
+struct Answer<L: Leases>(Option<(L, Api, LeaseRequest)>);
+
+impl<L: Leases> Answer<L> {
+    fn take(mut self) -> L {
+        self.0.take().expect("only this method and `drop` empty it").0
+    }
+}
+
+impl<L: Leases> Drop for Answer<L> {
+    fn drop(&mut self) {
+        if let Some((leases, api, request)) = self.0.take().filter(|(leases, ..)| leases.is_answer())
+            && let Ok(runtime) = Handle::try_current()
+        {
+            supervision::spawn_on(&runtime, async move { leases.give_back(&api, &request).await });
+        }
+    }
+}
+
+type Client<L> = oneshot::Sender<Result<Answer<L>, Problem>>;
 
 pub async fn lease<L: Leases>(
     api: &Api,
@@ -69,7 +88,9 @@ pub async fn lease<L: Leases>(
     tokio::select! {
         biased;
         () = stopping(api, draining) => {}
-        leased = &mut leased => return leased.map_err(|_| Problem::new(Code::Internal, "the lease gave no answer"))?,
+        leased = &mut leased => {
+            return leased.map_err(|_| Problem::new(Code::Internal, "the lease gave no answer"))?.map(Answer::take);
+        }
     }
     match Box::pin(last_leases(api, queue, leased)).await {
         Some(leases) => Ok(leases),
@@ -79,7 +100,11 @@ pub async fn lease<L: Leases>(
 }
 
 /// Ends the wait of a request at the owner. Otherwise the owner could lease a task for it just as this node is gone.
-async fn last_leases<L: Leases>(api: &Api, queue: &str, leased: oneshot::Receiver<Result<L, Problem>>) -> Option<L> {
+async fn last_leases<L: Leases>(
+    api: &Api,
+    queue: &str,
+    leased: oneshot::Receiver<Result<Answer<L>, Problem>>,
+) -> Option<L> {
     let end_waits = async {
         loop {
             L::end_waits(api, queue).await;
@@ -88,7 +113,7 @@ async fn last_leases<L: Leases>(api: &Api, queue: &str, leased: oneshot::Receive
     };
     tokio::select! {
         biased;
-        leased = leased => leased.ok()?.ok().filter(L::is_answer),
+        leased = leased => leased.ok()?.ok().map(Answer::take).filter(L::is_answer),
         _ = tokio::time::timeout(END_TIMEOUT, end_waits) => None,
     }
 }
@@ -102,9 +127,7 @@ async fn lease_for<L: Leases>(
     mut client: Client<L>,
 ) {
     let leased = wait_in_steps(&api, &request, wait, stop, &mut client).await;
-    if let Err(Ok(leases)) = client.send(leased) {
-        leases.give_back(&api, &request).await;
-    }
+    _ = client.send(leased.map(|leases| Answer(Some((leases, api, request)))));
 }
 
 async fn wait_in_steps<L: Leases>(
