@@ -23,6 +23,7 @@ from typing import NamedTuple, TypeVar, cast
 
 import httpx
 
+from .long_poll import LongPoll
 from .tls import Tls
 from .wire import Answer, Reading, read_response
 
@@ -67,6 +68,7 @@ class Exchange(NamedTuple):
     request: bytes
     connect_timeout: float
     timeout: float
+    poll: LongPoll | None = None
 
 
 @functools.lru_cache(maxsize=256)
@@ -129,9 +131,11 @@ class Connections:
                 while tls and (flight := tls.next_flight()) is not None:
                     await _converse_async(connection.socket, flight, tls.read_flight(), exchange.connect_timeout)
             request, reading = connection.conversation(exchange.request)
-            answer = await _converse_async(connection.socket, request, reading, exchange.timeout)
+            poll = exchange.poll
+            with poll.sent(connection.socket) if poll else contextlib.nullcontext():
+                answer, stays_open = await _converse_async(connection.socket, request, reading, exchange.timeout)
             finished, connection = connection, None
-            return self._finish(origin, finished, *answer)
+            return self._finish(origin, finished, answer, stays_open and not (poll and poll.is_ended))
         except (OSError, asyncio.TimeoutError) as error:
             raise httpx.NetworkError(str(error) or "timed out") from error
         finally:

@@ -7,6 +7,7 @@ second never suspend, so `blocking` can run them without an event loop.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
 import math
 import os
@@ -26,6 +27,7 @@ from ..errors import ApiError, NodesUnreachableError
 from ..values.envelopes import ValueCodec
 from ..values.keys import header_key
 from .direct import Connections, Exchange, origin_of
+from .long_poll import LongPoll
 from .overload import OVERLOAD_SECONDS, RetryBudget, overload_seconds
 from .retries import RETRIED, Nodes, Retries
 from .wire import Answer, as_response, request_bytes
@@ -287,11 +289,12 @@ class Caller:
         timeout: float | None = None,
         queue: str = "",
         holds_lease: bool = False,
+        poll: LongPoll | None = None,
     ) -> Answer | httpx.Response:
         """`timeout` limits all attempts together. `wait` is time that the node waits on purpose; it comes on top.
 
         A request about a `queue` prefers the node that owns it. A worker's request that `holds_lease` outlasts a
-        rush, and does not wait for the retries of other requests.
+        rush, and does not wait for the retries of other requests. With `poll`, the caller can end the wait.
         """
         refuse_in_workflow()
         headers = {**self._headers, **(headers or {})}
@@ -310,7 +313,7 @@ class Caller:
             is_queued = isinstance(self.io, AsyncIO) and self.io.is_full(waits=wait > 0)
             queued_at = time.monotonic() if is_queued else None
             try:
-                response = await self._attempt(node, method, target, headers, content, attempt, wait)
+                response = await self._attempt(node, method, target, headers, content, attempt, wait, poll)
                 if 200 <= response.status_code < 300:
                     if queue and FORWARDED in response.headers:
                         self.nodes.forwarded(queue, node, time.monotonic())
@@ -321,6 +324,8 @@ class Caller:
                     raise error
             except (httpx.TimeoutException, httpx.NetworkError, httpx.RemoteProtocolError) as failure:
                 error = NodesUnreachableError(f"{node} did not answer: {str(failure) or type(failure).__name__}")
+            if poll and poll.is_ended:
+                raise error
             if retries is None:
                 seconds = OVERLOAD_SECONDS if holds_lease else overload_seconds(has_timeout=timeout is not None)
                 retries = Retries(deadline=deadline, nodes=len(self.nodes.urls), overload_deadline=began + seconds)
@@ -354,14 +359,16 @@ class Caller:
         content: bytes | None,
         timeout: float,
         wait: float,
+        poll: LongPoll | None,
     ) -> Answer | httpx.Response:
         connect = min(CONNECT_TIMEOUT, timeout)
         if isinstance(self.io, (AsyncIO, BlockingIO)) and (origin := origin_of(node)):
             sent = request_bytes(method, origin.prefix + target, origin.authority, headers, content)
-            return await self.io.send_direct(Exchange(origin, sent, connect, timeout + wait), waits=wait > 0)
+            return await self.io.send_direct(Exchange(origin, sent, connect, timeout + wait, poll), waits=wait > 0)
         times = httpx.Timeout(timeout + wait, connect=connect, pool=None).as_dict()
         request = httpx.Request(method, node + target, content=content, headers=headers, extensions={"timeout": times})
-        return await self.io.send(request, waits=wait > 0)
+        with poll.sent() if poll else contextlib.nullcontext():
+            return await self.io.send(request, waits=wait > 0)
 
 
 def _target(path: str, params: Mapping[str, Any] | None) -> str:

@@ -11,6 +11,7 @@ from typing_extensions import NotRequired
 
 from ..errors import ConflictError, NotFoundError, QuorateError
 from ..transport.http import Caller, decode, encode
+from ..transport.long_poll import LongPoll
 from ..types import LeasedTask, TaskInfo
 from ..values.spans import span_text, time_left
 from .leased import Leased
@@ -44,7 +45,9 @@ class Protocol:
         self.lease_seconds = lease
         self.runs = RunProtocol(caller, worker, lease)
 
-    async def lease(self, queue: str, *, max_tasks: int, wait: float, suffix: str = "") -> list[Leased]:
+    async def lease(
+        self, queue: str, *, max_tasks: int, wait: float, suffix: str = "", poll: LongPoll | None = None
+    ) -> list[Leased]:
         """Waits for a first task. `suffix` follows the name of the worker.
 
         Without an idempotency key, tasks return to the queue at once if this worker is gone when they are leased.
@@ -57,7 +60,7 @@ class Protocol:
             "lease": span_text(self.lease_seconds),
         }
         response = await self._caller.request(
-            "POST", f"/v1/queues/{queue}/lease", content=encode(body), wait=wait, queue=queue
+            "POST", f"/v1/queues/{queue}/lease", content=encode(body), wait=wait, queue=queue, poll=poll
         )
         return [_leased(task, queue, asked_at + self.lease_seconds) for task in decode(response.content)["tasks"]]
 

@@ -18,7 +18,7 @@ import logging
 import os
 import socket
 import time
-from collections.abc import Awaitable, Coroutine, Sequence
+from collections.abc import Awaitable, Sequence
 from typing import Any
 
 from ..app import Quorate
@@ -29,6 +29,7 @@ from ..transport.overload import outlasting_overload
 from . import declarations, former_queues
 from .functions import Failed, HandedBack, Outcome, describe
 from .hook_names import HookNames
+from .lease_requests import LeaseRequests
 from .leased import Holdings, Leased
 from .leases import Leases
 from .protocol import Protocol
@@ -55,7 +56,7 @@ START_SECONDS = 1.0
 """A leased task that has no place after this time goes back to its queue."""
 
 ANSWER_SECONDS = 0.25
-"""Time for which a stopping worker waits for the answer to its last lease request."""
+"""Time that a busy queue gets to answer a stopping worker. Ending the request could cut off a large answer."""
 
 ABANDON_SECONDS = 2.5
 """Time for which a stopping worker waits for the functions that it has interrupted, before others get their tasks."""
@@ -105,6 +106,7 @@ class Worker:
         self._protocol = Protocol(app.caller, self.name, lease)
         self._holdings = Holdings(concurrency)
         self._reports = Reports(self._protocol, self._holdings, self)
+        self._requests = LeaseRequests(self._reports, self._holdings)
         self._waiting: collections.deque[tuple[Leased, float]] = collections.deque()
         """Tasks without a place, and the time by which each must have one."""
         self._running: dict[asyncio.Task[None], Leased] = {}
@@ -147,6 +149,7 @@ class Worker:
             for held in list(self._running.values()):
                 held.is_given_back = True
             await self._end([stopped, extending, *leasing, *self._running])
+            await self._end([*self._requests.ending])
             await self._runner.close()
         log.info("%s stopped: %s tasks are done, %s attempts failed", self.name, self.done, self.failed)
 
@@ -221,7 +224,8 @@ class Worker:
             max_tasks = room if has_more or is_only else 1
             wait = BUSY_WAIT if has_more and not is_only else WAIT
             try:
-                tasks = await self._ask(lease(max_tasks=max_tasks, wait=wait), is_busy=has_more)
+                request = functools.partial(lease, max_tasks=max_tasks, wait=wait)
+                tasks = await self._requests.ask(request, patience=ANSWER_SECONDS if has_more else 0.0)
             except (QuorateError, ValueError, RecursionError) as error:
                 log.warning("no tasks of `%s` can be leased: %s", queue, error)
                 await asyncio.sleep(1.0)
@@ -235,20 +239,6 @@ class Worker:
             self._start_waiting()
             if tasks and not known:
                 await asyncio.sleep(UNKNOWN_PAUSE)
-
-    async def _ask(self, lease: Coroutine[Any, Any, list[Leased]], *, is_busy: bool) -> list[Leased]:
-        """When the worker stops, the answer of a busy queue may be on its way. Its tasks must not lose an attempt."""
-        request = asyncio.create_task(lease)
-        try:
-            await asyncio.wait([request])
-        except asyncio.CancelledError:
-            await asyncio.wait([request], timeout=ANSWER_SECONDS if is_busy else 0.0)
-            for task in request.result() if request.done() and not request.exception() else ():
-                self._admit(task)
-            raise
-        finally:
-            request.cancel()
-        return request.result()
 
     def _room(self, in_advance: bool) -> int:
         # A function that could not be stopped keeps its place, although its task is gone.
@@ -357,7 +347,7 @@ class Worker:
                 "%s stops when its %s tasks are done, at the latest in %s s", self.name, len(self._running), self.grace
             )
         began = time.monotonic()
-        while self._holdings and (left := began + self.grace - time.monotonic()) > 0:
+        while (self._holdings or self._requests.ending) and (left := began + self.grace - time.monotonic()) > 0:
             await self._holdings.wait_for_change(left)
         unfinished = [task for task in self._holdings if not task.is_done]
         for task in unfinished:
@@ -366,6 +356,9 @@ class Worker:
             await asyncio.wait(runs, timeout=ABANDON_SECONDS)
         for task in unfinished:
             self._reports.report(task, Failed("its worker was stopped", after=0.0))
+        if self._requests.ending:
+            # The grace period may be 0.
+            await asyncio.wait(self._requests.ending, timeout=2 * ANSWER_SECONDS)
         await self._reports.sent(REPORT_SECONDS)
 
 

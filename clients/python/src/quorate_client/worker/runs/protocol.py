@@ -7,6 +7,7 @@ from typing import Any
 
 from ...errors import ApiError, ConflictError
 from ...transport.http import Caller, decode, encode
+from ...transport.long_poll import LongPoll
 from ...values.spans import span_text, time_left
 from ..leased import Leased
 from .commits import LOST, commit_retries, post, shortened, unavailable_error
@@ -21,12 +22,14 @@ class RunProtocol:
         self._worker = worker
         self._lease_seconds = lease
 
-    async def lease(self, kind: str, *, max_tasks: int, wait: float) -> list[Leased]:
+    async def lease(self, kind: str, *, max_tasks: int, wait: float, poll: LongPoll | None = None) -> list[Leased]:
         """Waits for a first run."""
         until = time.monotonic() + self._lease_seconds
         times = {"wait": span_text(wait), "lease": span_text(self._lease_seconds)}
         content = encode({"kind": kind, "worker": self._worker, "max": min(max_tasks, 1000), **times})
-        response = await self._caller.request("POST", "/v1/runs/lease", content=content, wait=wait, queue=kind)
+        response = await self._caller.request(
+            "POST", "/v1/runs/lease", content=content, wait=wait, queue=kind, poll=poll
+        )
         runs = decode(response.content)["runs"]
         return [Leased(run["id"], kind, run, run["attempt"], run["lease_token"], until) for run in runs]
 
