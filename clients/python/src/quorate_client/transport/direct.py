@@ -132,7 +132,7 @@ class Connections:
                     await _converse_async(connection.socket, flight, tls.read_flight(), exchange.connect_timeout)
             request, reading = connection.conversation(exchange.request)
             poll = exchange.poll
-            with poll.sent(connection.socket) if poll else contextlib.nullcontext():
+            with poll.in_progress(connection.socket) if poll else contextlib.nullcontext():
                 answer, stays_open = await _converse_async(connection.socket, request, reading, exchange.timeout)
             finished, connection = connection, None
             return self._finish(origin, finished, answer, stays_open and not (poll and poll.is_ended))

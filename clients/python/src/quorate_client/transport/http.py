@@ -367,7 +367,7 @@ class Caller:
             return await self.io.send_direct(Exchange(origin, sent, connect, timeout + wait, poll), waits=wait > 0)
         times = httpx.Timeout(timeout + wait, connect=connect, pool=None).as_dict()
         request = httpx.Request(method, node + target, content=content, headers=headers, extensions={"timeout": times})
-        with poll.sent() if poll else contextlib.nullcontext():
+        with poll.in_progress() if poll else contextlib.nullcontext():
             return await self.io.send(request, waits=wait > 0)
 
 

@@ -1,8 +1,8 @@
 """`LongPoll` ends a waiting request without losing an answer that is already on its way.
 
 The client closes only its own half of the connection. The node then ends the request and closes the other half, so the
-client reads either the answer or the end. If the node does not learn of that, as behind some proxies or with httpx, it
-answers when the wait is over.
+client reads either the answer or the end of the stream. Some proxies do not pass a half-close on, and httpx cannot make
+one. The node then answers when the wait is over.
 """
 
 from __future__ import annotations
@@ -17,17 +17,17 @@ class LongPoll:
 
     def __init__(self) -> None:
         self.is_ended = False
-        self.is_sent = False
+        self.is_in_progress = False
         """True while a node may answer. At other times, the request can be cancelled without a loss."""
         self._connection: socket.socket | None = None
 
     @contextlib.contextmanager
-    def sent(self, connection: socket.socket | None = None) -> Iterator[None]:
-        self.is_sent, self._connection = True, connection
+    def in_progress(self, connection: socket.socket | None = None) -> Iterator[None]:
+        self.is_in_progress, self._connection = True, connection
         try:
             yield
         finally:
-            self.is_sent, self._connection = False, None
+            self.is_in_progress, self._connection = False, None
 
     def end(self) -> None:
         self.is_ended = True

@@ -17,25 +17,25 @@ class LeaseRequests:
         self._reports = reports
         self._holdings = holdings
         self.ending: set[asyncio.Task[None]] = set()
-        """Each ends an abandoned request, and releases the tasks of its answer."""
+        """One asyncio task for each abandoned request. It ends the request, and releases the tasks in its answer."""
 
-    async def ask(self, lease: Callable[..., Coroutine[Any, Any, list[Leased]]], *, patience: float) -> list[Leased]:
-        """If this call is cancelled, the request goes on undisturbed for `patience` seconds, and is then ended."""
+    async def ask(self, lease: Callable[..., Coroutine[Any, Any, list[Leased]]], *, timeout: float) -> list[Leased]:
+        """If this call is cancelled, the request gets `timeout` more seconds for its answer, and is then ended."""
         poll = LongPoll()
         request = asyncio.create_task(lease(poll=poll))
         try:
             await asyncio.wait([request])
         except asyncio.CancelledError:
-            ending = asyncio.create_task(self._end(request, poll, patience))
+            ending = asyncio.create_task(self._end(request, poll, timeout))
             self.ending.add(ending)
             ending.add_done_callback(functools.partial(self._ended, request))
             raise
         return request.result()
 
-    async def _end(self, request: asyncio.Task[list[Leased]], poll: LongPoll, patience: float) -> None:
-        await asyncio.wait([request], timeout=patience)
+    async def _end(self, request: asyncio.Task[list[Leased]], poll: LongPoll, timeout: float) -> None:
+        await asyncio.wait([request], timeout=timeout)
         poll.end()
-        if poll.is_sent:
+        if poll.is_in_progress:
             await asyncio.wait([request])
         for task in request.result() if request.done() and not request.exception() else ():
             self._reports.release(task)

@@ -56,7 +56,7 @@ START_SECONDS = 1.0
 """A leased task that has no place after this time goes back to its queue."""
 
 ANSWER_SECONDS = 0.25
-"""Time that a busy queue gets to answer a stopping worker. Ending the request could cut off a large answer."""
+"""Time for which a stopping worker leaves a request to a busy queue open. A half-close can cut off a large answer."""
 
 ABANDON_SECONDS = 2.5
 """Time for which a stopping worker waits for the functions that it has interrupted, before others get their tasks."""
@@ -225,7 +225,7 @@ class Worker:
             wait = BUSY_WAIT if has_more and not is_only else WAIT
             try:
                 request = functools.partial(lease, max_tasks=max_tasks, wait=wait)
-                tasks = await self._requests.ask(request, patience=ANSWER_SECONDS if has_more else 0.0)
+                tasks = await self._requests.ask(request, timeout=ANSWER_SECONDS if has_more else 0.0)
             except (QuorateError, ValueError, RecursionError) as error:
                 log.warning("no tasks of `%s` can be leased: %s", queue, error)
                 await asyncio.sleep(1.0)
@@ -357,7 +357,7 @@ class Worker:
         for task in unfinished:
             self._reports.report(task, Failed("its worker was stopped", after=0.0))
         if self._requests.ending:
-            # The grace period may be 0.
+            # Even without a grace period, the last lease requests get time for their answers.
             await asyncio.wait(self._requests.ending, timeout=2 * ANSWER_SECONDS)
         await self._reports.sent(REPORT_SECONDS)
 
