@@ -132,3 +132,24 @@ async def test_an_idle_worker_does_not_wait_for_an_answer(cluster):
     async with idle_worker(cluster) as (_, worker, proxy):
         worker.stop()
     assert not proxy.answered.is_set()
+
+
+async def test_a_request_that_connects_just_as_it_is_ended_is_not_sent(app, monkeypatch):
+    connecting, connected, sent = asyncio.Event(), asyncio.Event(), asyncio.Event()
+
+    async def lease(poll):
+        monkeypatch.setattr(poll, "end", connected.set)
+        connecting.set()
+        await connected.wait()
+        sent.set()
+        return []
+
+    declare(app, "last-unsent")
+    requests = Worker(app)._requests
+    asking = asyncio.create_task(requests.ask(lease, timeout=0))
+    await connecting.wait()
+    asking.cancel()
+    await asyncio.wait([asking])
+    await asyncio.wait(requests.ending)
+    assert connected.is_set()
+    assert not sent.is_set()

@@ -37,6 +37,8 @@ class LeaseRequests:
         poll.end()
         if poll.is_in_progress:
             await asyncio.wait([request])
+        # It is cancelled at once. Otherwise a request that has just connected could be sent before `_ended` runs.
+        request.cancel()
         for task in request.result() if request.done() and not request.exception() else ():
             self._reports.release(task)
 
