@@ -29,6 +29,8 @@ COPY --from=binary /quorate /usr/local/bin/
 USER 65532:65532
 # Belongs to the user. So does a new volume that is mounted here.
 WORKDIR /data
+VOLUME /data
+# The node serves the network, so it starts only with `http.tokens` or `http.open`.
 ENV QUORATE__NODE__LISTEN=0.0.0.0:7101 \
     QUORATE__NODE__HTTP=0.0.0.0:8080 \
     QUORATE__NODE__DATA_DIR=/data/quorate

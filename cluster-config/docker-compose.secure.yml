@@ -1,13 +1,12 @@
-# Certificates and access tokens for docker-compose.yml. docs/operate/deployment.md makes the files in certs/.
+# Certificates and HTTPS for docker-compose.yml. docs/operate/deployment.md makes them in certs/, and the tokens beside them.
 #
 #   docker compose -f docker-compose.yml -f docker-compose.secure.yml up --detach --wait
-#   docker compose exec n1 quorate status --token-file /etc/quorate/ops
+#   docker compose exec n1 quorate status --token-file /run/secrets/ops
 
 x-secure: &secure
   QUORATE__TRANSPORT__TLS__CA_FILE: /etc/quorate/ca.crt
   QUORATE__HTTP__TLS__CERTIFICATE_FILE: /etc/quorate/https.crt
   QUORATE__HTTP__TLS__KEY_FILE: /etc/quorate/https.key
-  QUORATE__HTTP__TOKENS: ops:admin:/etc/quorate/ops,shop:write:/etc/quorate/shop,prometheus:metrics:/etc/quorate/prometheus
   # For the health check, and for commands in the container.
   QUORATE_URL: https://127.0.0.1:8080
   QUORATE_CA_FILE: /etc/quorate/ca.crt
@@ -39,3 +38,8 @@ services:
       - ./docker/prometheus.secure.yml:/etc/prometheus/prometheus.yml:ro
       - ./certs/ca.crt:/etc/prometheus/ca.crt:ro
       - ./certs/prometheus:/etc/prometheus/token:ro
+
+secrets:
+  ops: { file: ./certs/ops }
+  shop: { file: ./certs/shop }
+  prometheus: { file: ./certs/prometheus }

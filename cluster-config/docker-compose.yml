@@ -1,14 +1,13 @@
 # Three nodes behind HAProxy, watched by Prometheus and Grafana. From the repository's root:
 #
-#   (umask 077; echo "QUORATE__CLUSTER__SECRET=$(openssl rand -hex 32)" > cluster-config/secret)
-#   docker compose -f cluster-config/docker-compose.yml up --build --detach --wait
-#   docker compose -f cluster-config/docker-compose.yml exec n1 quorate status
+#   cluster-config/make-secrets.sh && docker compose -f cluster-config/docker-compose.yml up --build --detach --wait
+#   docker compose -f cluster-config/docker-compose.yml exec n1 quorate status --token-file /run/secrets/ops
 #
 #   http://127.0.0.1:8000   the nodes, through HAProxy      http://127.0.0.1:8080, :8081, :8082   each node
 #   http://127.0.0.1:9090   Prometheus                      http://127.0.0.1:3000                 Grafana
 #
-# Without access tokens administration is for requests from inside of a node's container. docker-compose.secure.yml adds
-# tokens and certificates.
+# Requests need a token from the folder `tokens`. The file `secret` has the nodes' variables, and takes further settings.
+# docker-compose.secure.yml adds certificates.
 #
 # The profile `sql` adds a copy in PostgreSQL, on 127.0.0.1:5432 (docs/operate/sql.md):
 #
@@ -22,6 +21,7 @@ x-node: &node
   image: quorate:local
   build: ..
   env_file: ./secret
+  secrets: [ops, shop, prometheus]
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
@@ -29,23 +29,24 @@ x-node: &node
   # Serving on until load balancers have noticed (5 s), requests in flight (30 s at most), handing over (30 s at most).
   stop_grace_period: 70s
 
-x-seeds: &seeds
+x-settings: &settings
   QUORATE__NODE__SEEDS: n1:7101,n2:7101,n3:7101
+  QUORATE__HTTP__TOKENS: ops:admin:/run/secrets/ops,shop:write:/run/secrets/shop,prometheus:metrics:/run/secrets/prometheus
 
 services:
   n1:
     <<: *node
-    environment: { <<: *seeds, QUORATE__NODE__NAME: n1, QUORATE__NODE__ADVERTISE: "n1:7101" }
+    environment: { <<: *settings, QUORATE__NODE__NAME: n1, QUORATE__NODE__ADVERTISE: "n1:7101" }
     ports: ["127.0.0.1:8080:8080"]
     volumes: ["n1:/data"]
   n2:
     <<: *node
-    environment: { <<: *seeds, QUORATE__NODE__NAME: n2, QUORATE__NODE__ADVERTISE: "n2:7101" }
+    environment: { <<: *settings, QUORATE__NODE__NAME: n2, QUORATE__NODE__ADVERTISE: "n2:7101" }
     ports: ["127.0.0.1:8081:8080"]
     volumes: ["n2:/data"]
   n3:
     <<: *node
-    environment: { <<: *seeds, QUORATE__NODE__NAME: n3, QUORATE__NODE__ADVERTISE: "n3:7101" }
+    environment: { <<: *settings, QUORATE__NODE__NAME: n3, QUORATE__NODE__ADVERTISE: "n3:7101" }
     ports: ["127.0.0.1:8082:8080"]
     volumes: ["n3:/data"]
 
@@ -58,6 +59,7 @@ services:
   prometheus:
     image: prom/prometheus:v3.5.0
     ports: ["127.0.0.1:9090:9090"]
+    secrets: [prometheus]
     volumes:
       - ./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ./alerts.yml:/etc/prometheus/alerts.yml:ro
@@ -81,11 +83,11 @@ services:
     ports: ["127.0.0.1:5432:5432"]
     volumes: ["postgres:/var/lib/postgresql/data"]
     restart: unless-stopped
-  # Turns the feed on, and ends. It shares the network of n1, because that is administration.
+  # Turns the feed on, and ends.
   feed:
     profiles: [sql]
     image: curlimages/curl:8.15.0
-    network_mode: service:n1
+    secrets: [ops]
     command:
       - --fail-with-body
       - --retry
@@ -93,15 +95,24 @@ services:
       - --retry-delay
       - "2"
       - --retry-all-errors
+      - --variable
+      - token@/run/secrets/ops
+      - --expand-oauth2-bearer
+      - "{{token:trim}}"
       - --request
       - PUT
       - --json
       - '{"types": ["order", "payment", "stock", "document"]}'
-      - http://127.0.0.1:8080/admin/v1/feed
+      - http://n1:8080/admin/v1/feed
   mirror:
     profiles: [sql]
     image: quorate:local
-    command: [mirror, --url, "http://n1:8080,http://n2:8080,http://n3:8080", --to, "postgresql://quorate@postgres/quorate"]
+    secrets: [shop]
+    command:
+      - mirror
+      - --url=http://n1:8080,http://n2:8080,http://n3:8080
+      - --token-file=/run/secrets/shop
+      - --to=postgresql://quorate@postgres/quorate
     environment: { PGPASSWORD: "${POSTGRES_PASSWORD:-}" }
     depends_on:
       postgres: { condition: service_started }
@@ -112,6 +123,11 @@ services:
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
     restart: unless-stopped
+
+secrets:
+  ops: { file: ./tokens/ops }
+  shop: { file: ./tokens/shop }
+  prometheus: { file: ./tokens/prometheus }
 
 volumes:
   n1:

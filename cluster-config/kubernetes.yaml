@@ -1,7 +1,7 @@
 # Three nodes on Kubernetes, on three machines. Build the image (see Dockerfile), push it to your registry, and name it
 # below. The pods meet the Pod Security Standard "restricted".
 #
-#   kubectl create secret generic quorate --from-literal=secret="$(openssl rand -hex 32)"
+#   kubectl create secret generic quorate --from-literal=secret="$(openssl rand -hex 32)" --from-literal=ops="$(openssl rand -hex 32)"
 #   kubectl apply -f cluster-config/kubernetes.yaml
 #   kubectl exec quorate-0 -- quorate status
 #
@@ -99,22 +99,25 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: quorate
-          image: quorate:0.1.5
+          image: quorate:0.2.0
           args:
             - node
             - --name=$(POD_NAME)
             - --advertise=$(POD_NAME).quorate-peers:7101
             - --seeds=quorate-0.quorate-peers:7101,quorate-1.quorate-peers:7101,quorate-2.quorate-peers:7101
             - --secret-file=/etc/quorate/secret
-            # Access tokens (docs/operate/security.md): a Secret with a key for each, mounted as the one above.
-            # - --set=http.tokens=ops:admin:/etc/quorate-tokens/ops,shop:write:/etc/quorate-tokens/shop
-            # Encrypted links (docs/operate/security.md): `quorate certs node quorate-0` and so on, mounted likewise.
+            # The operator's token. `quorate tokens create` makes those of your programs (docs/operate/security.md).
+            - --set=http.tokens=ops:admin:/etc/quorate/ops
+            # Certificates for links (docs/operate/security.md): `quorate certs node quorate-0` and so on, in a second Secret.
             # - --set=transport.tls.ca_file=/etc/quorate-certs/ca.crt
             # - --set=transport.tls.certificate_file=/etc/quorate-certs/$(POD_NAME).crt
             # - --set=transport.tls.key_file=/etc/quorate-certs/$(POD_NAME).key
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            # For commands in the container.
+            - name: QUORATE_TOKEN
+              valueFrom: { secretKeyRef: { name: quorate, key: ops, optional: true } }
             - { name: QUORATE__TELEMETRY__FORMAT, value: json }
           ports:
             - { name: http, containerPort: 8080 }

@@ -4,7 +4,7 @@ use crate::{
     cluster::{AppBuilder, StartError},
     config::Config,
 };
-use quorate_erasure::{Delays, Kind, Kinds, Recorder};
+use quorate_erasure::{Delays, Kind, Kinds, Reader, Recorder};
 use quorate_http::App;
 use std::{sync::Arc, time::Duration};
 
@@ -23,7 +23,7 @@ pub(crate) fn app(runtime: &AppBuilder, config: &Config) -> Option<App> {
     let disks = replies.saturating_add(config.storage.purge_after);
     let delays = Delays { disks, backups: replies.saturating_add(backups_kept(config)) };
     let kinds = kinds(runtime);
-    (!kinds.is_empty()).then(|| quorate_erasure::app(kinds, delays))
+    (!kinds.is_empty()).then(|| quorate_erasure::app(kinds, delays, reader(config)))
 }
 
 #[cfg_attr(not(any(feature = "shop", feature = "work")), expect(unused_variables, reason = "no app is included"))]
@@ -67,6 +67,25 @@ fn recorder(config: &Config) -> Result<Option<Recorder>, StartError> {
 #[cfg(not(feature = "program"))]
 fn recorder(_: &Config) -> Result<Option<Recorder>, StartError> {
     Ok(None)
+}
+
+/// Reads those records. A node whose store cannot be opened does not start.
+#[cfg(feature = "program")]
+fn reader(config: &Config) -> Option<Reader> {
+    let store = config.backup.store().ok()??;
+    let reader: Reader = Arc::new(move || {
+        let store = store.clone();
+        Box::pin(async move {
+            let records = store.erasures().await.map_err(|error| error.to_string())?;
+            records.iter().map(|record| serde_json::to_value(record).map_err(|error| error.to_string())).collect()
+        })
+    });
+    Some(reader)
+}
+
+#[cfg(not(feature = "program"))]
+fn reader(_: &Config) -> Option<Reader> {
+    None
 }
 
 /// The latest two backups always stay, and old ones are deleted only after a new one.

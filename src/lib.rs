@@ -77,19 +77,25 @@
 #![cfg_attr(test, allow(clippy::disallowed_methods))]
 
 #[cfg(feature = "cli")]
+#[doc(hidden)]
 pub mod cli;
 #[cfg(all(feature = "program", not(feature = "cli")))]
 mod cli;
 pub mod cluster;
-mod compat;
 pub mod config;
+pub mod entity;
 #[cfg(feature = "http")]
 mod erasure;
+#[cfg(feature = "http")]
+pub mod http;
+#[cfg(feature = "shop")]
+pub mod outbound;
 pub mod prelude;
 #[cfg(feature = "shop")]
 pub mod shop;
 #[cfg(feature = "http")]
 mod signals;
+mod stored;
 #[cfg(feature = "work")]
 pub mod work;
 
@@ -101,30 +107,8 @@ pub use cluster::{
 };
 pub use config::Config;
 pub use entity::{Context, Decision, Draft, Effect, Entity, Published};
-#[cfg(feature = "shop")]
-pub use quorate_client::outbound;
-pub use quorate_entity as entity;
-#[cfg(feature = "http")]
-pub use quorate_http as http;
 pub use quorate_telemetry::Traceparent;
 pub use quorate_testing as testing;
-
-// The paths of release 4fdab28.
-#[cfg(feature = "cli")]
-#[allow(deprecated)]
-#[doc(hidden)]
-pub use compat::root::chaos;
-#[cfg(feature = "http")]
-#[allow(deprecated)]
-#[doc(hidden)]
-pub use compat::root::ingress;
-#[allow(deprecated)]
-#[doc(hidden)]
-pub use compat::root::{catalog, impairment, membership, replication, shard, storage, telemetry, transport};
-#[cfg(feature = "shop")]
-#[allow(deprecated)]
-#[doc(hidden)]
-pub use compat::root::{commerce, gateway, webhooks};
 
 /// Runs the Rust block of the README.
 #[cfg(doctest)]

@@ -1,4 +1,4 @@
-//! The `quorate` command. See `quorate --help`, and [`quorate::cli`] for the code.
+//! The `quorate` command. See `quorate --help`, and src/cli for the code.
 
 use std::process::ExitCode;
 

@@ -1,20 +1,22 @@
-//! The shop: orders, payments and stock as an app on the runtime. See [`quorate_shop`].
+//! The shop: orders, payments and stock as an app on the runtime.
 
-pub use quorate_shop::{
-    AdjustStock, CancelOrder, CreatePayment, Currency, FieldError, FulfillOrder, Money, Options, Order, OrderView,
-    Payment, PaymentView, PlaceOrder, PutStock, RefundOrder, Reservation, ReservationView, ReturnOrder, SagaView,
-    Stock, StockView, UpdateOrder, app, gateway, in_progress, money, order, payment, reservation, retention, stock,
-    webhooks,
+pub use quorate_shop::{Currency, Money, Options, Order, Payment, Reservation, Stock, app::app, retention::Retention};
+
+use crate::{
+    cluster::{App, AppBuilder, Builder, StartError},
+    outbound::Trust,
 };
-
-// Internals that a release has exported.
-#[doc(hidden)]
-pub use quorate_shop::{erasure, openapi, tail, timeline};
-
-use crate::cluster::{App, AppBuilder, Builder, StartError};
 use gateway::PaymentGateway;
-use quorate_client::outbound::{self, Trust};
-use quorate_runtime::config::Invalid;
+
+/// Card gateways. Implement [`PaymentGateway`] for a payment provider of your own.
+pub mod gateway {
+    pub use quorate_shop::gateway::{Error, HttpGateway, Kind, Options, PaymentGateway, Progress, Sandbox};
+
+    /// Requests to a card gateway, and its responses.
+    pub mod messages {
+        pub use quorate_shop::gateway::messages::{GatewayRequest, GatewayResponse, NextAction, Operation};
+    }
+}
 
 /// The shop as an app: its entities, webhooks and routes.
 ///
@@ -24,64 +26,45 @@ use quorate_runtime::config::Invalid;
 /// let configured = Cluster::in_memory(1).app(Shop::new());
 /// let with_own_gateway = Cluster::in_memory(1).app(Shop::new().gateway(Sandbox));
 /// ```
-pub enum Shop {}
+#[derive(Default)]
+#[must_use = "pass it to `Builder::app`"]
+pub struct Shop {
+    /// `None` if the configuration chooses the gateway.
+    own_gateway: Option<RegisterWithGateway>,
+}
+
+/// `PaymentGateway` cannot be a trait object, so a function holds the gateway.
+type RegisterWithGateway = Box<dyn FnOnce(AppBuilder, Trust) -> AppBuilder + Send + Sync>;
 
 impl Shop {
-    /// The shop with the configuration sections `[gateway]` and `[outbound]`. The default gateway is the sandbox.
-    #[expect(clippy::new_ret_no_self, reason = "see `ShopApp`")]
-    pub fn new() -> Box<dyn ShopApp + Send> {
-        Box::new(crate::cluster::app(|builder| {
-            builder.at_start(|runtime, config| {
-                quorate_shop::register_configured(runtime, &config.gateway, &config.outbound).map_err(refused)
-            })
-        }))
+    /// The shop with the configuration sections `[gateway]` and `[outbound]`. Unless `gateway.kind` is set,
+    /// a new cluster has the sandbox on a loopback address, and refuses card payments on any other.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Uses your own payment gateway in place of the configured one. Use the same gateway on every node.
+    pub fn gateway(mut self, gateway: impl PaymentGateway) -> Self {
+        self.own_gateway = Some(Box::new(|runtime, trust| quorate_shop::register(runtime, gateway, trust)));
+        self
     }
 }
 
-/// The result of [`Shop::new`]. It is a trait object, because an [`App`] is a function, and only such an object can be
-/// called and have methods.
-pub trait ShopApp: App {}
-
-impl<A: App> ShopApp for A {}
-
-impl dyn ShopApp + Send {
-    /// The shop with your own payment gateway in place of the configured one.
-    pub fn gateway(self: Box<Self>, gateway: impl PaymentGateway) -> impl App {
-        crate::cluster::app(move |builder| {
-            builder.at_start(move |runtime, config| {
+impl App for Shop {
+    fn register(self, builder: Builder) -> Builder {
+        builder.at_start(move |runtime, config| match self.own_gateway {
+            Some(register) => {
                 let trust = Trust::of(&config.outbound);
                 let trust = trust.map_err(|why| StartError::Config(format!("`outbound.ca_file`: {why}")))?;
-                Ok(quorate_shop::register_trusting(runtime, gateway, trust))
-            })
+                Ok(register(runtime, trust))
+            }
+            None => {
+                let serves_network = config.node.serves_others();
+                quorate_shop::register_configured(runtime, &config.gateway, &config.outbound, serves_network)
+                    .map_err(|invalid| StartError::Config(invalid.to_string()))
+            }
         })
     }
-}
-
-/// Registers the shop's entities, webhooks and the sandbox payment gateway.
-pub fn register(builder: Builder) -> Builder {
-    builder.app(quorate_shop::register)
-}
-
-/// Registers the shop's entities and webhooks with a custom payment gateway. Do the same on every node.
-pub fn register_with(builder: Builder, gateway: impl PaymentGateway) -> Builder {
-    builder.app(|runtime| quorate_shop::register_with(runtime, gateway))
-}
-
-/// Like [`register_with`], for webhook receivers whose certificates were issued by one of `trust`.
-pub fn register_trusting(builder: Builder, gateway: impl PaymentGateway, trust: Trust) -> Builder {
-    builder.app(|runtime| quorate_shop::register_trusting(runtime, gateway, trust))
-}
-
-/// Registers the shop's entities and webhooks, with the configuration sections `[gateway]` and `[outbound]`.
-///
-/// # Errors
-/// The first contradiction in `gateway`, or a file in `outbound` that cannot be used.
-pub fn register_configured(
-    builder: Builder,
-    gateway: &gateway::Options,
-    outbound: &outbound::Options,
-) -> Result<Builder, Invalid> {
-    builder.try_app(|runtime| quorate_shop::register_configured(runtime, gateway, outbound))
 }
 
 /// True if one of the entities behind the shop's routes is registered.
@@ -90,11 +73,7 @@ pub(crate) fn is_registered(runtime: &AppBuilder) -> bool {
         || runtime.has_entity::<Payment>()
         || runtime.has_entity::<Stock>()
         || runtime.has_entity::<Reservation>()
-        || runtime.has_entity::<webhooks::Endpoints>()
-}
-
-fn refused(invalid: Invalid) -> StartError {
-    StartError::Config(invalid.to_string())
+        || runtime.has_entity::<quorate_shop::webhooks::Endpoints>()
 }
 
 /// The routes of the scope `checkout`.

@@ -1,34 +1,39 @@
-//! Tasks, schedules and documents for programs in any language, as an app on the runtime. See [`quorate_work`].
+//! Tasks, schedules and documents for programs in any language, as an app on the runtime.
 
-pub use quorate_work::{app, documents, json, queues, runs, schedules, settle_runs, settle_tasks, tasks};
-
-// Internals that a release has exported.
-#[doc(hidden)]
-pub use quorate_work::{erasure, openapi};
+pub use quorate_work::app::app;
 
 use crate::cluster::{App, AppBuilder, Builder};
+use quorate_work::{documents::Document, queues::Queue, runs::Run, schedules::Schedule, tasks::Task};
+
+/// Effects with which an entity reaches workflows and actors.
+pub mod runs {
+    pub use quorate_work::runs::{Invalid, signal_workflow, start_workflow, tell_actor};
+}
 
 /// Tasks, schedules and documents as an app: `builder.app(Work::new())`.
-pub enum Work {}
+#[derive(Default)]
+#[must_use = "pass it to `Builder::app`"]
+#[non_exhaustive]
+pub struct Work;
 
 impl Work {
     /// The entities, the dispatcher and the routes.
-    #[expect(clippy::new_ret_no_self, reason = "an app is a function")]
-    pub fn new() -> impl App {
-        quorate_work::register
+    pub fn new() -> Self {
+        Self
     }
 }
 
-/// Registers the entities and the dispatcher of tasks. Do the same on every node.
-pub fn register(builder: Builder) -> Builder {
-    builder.app(quorate_work::register)
+impl App for Work {
+    fn register(self, builder: Builder) -> Builder {
+        builder.map_runtime(quorate_work::register)
+    }
 }
 
 /// True if one of the entities behind this app's routes is registered.
 pub(crate) fn is_registered(runtime: &AppBuilder) -> bool {
-    runtime.has_entity::<tasks::Task>()
-        || runtime.has_entity::<queues::Queue>()
-        || runtime.has_entity::<runs::Run>()
-        || runtime.has_entity::<schedules::Schedule>()
-        || runtime.has_entity::<documents::Document>()
+    runtime.has_entity::<Task>()
+        || runtime.has_entity::<Queue>()
+        || runtime.has_entity::<Run>()
+        || runtime.has_entity::<Schedule>()
+        || runtime.has_entity::<Document>()
 }

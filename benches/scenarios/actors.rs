@@ -10,7 +10,7 @@
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 use anyhow::{Context as _, Result};
-use quorate::{cluster::AppBuilder, prelude::*};
+use quorate::prelude::*;
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort, pg};
 use ractor_cluster::{NodeServer, NodeServerMessage, RactorClusterMessage};
 use std::{
@@ -172,7 +172,9 @@ async fn three_nodes(signal: &str) -> Result<()> {
 async fn compare_runtimes() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let own = pair(&dir.path().join("own"), |builder| builder).await?;
-    let shared = pair(&dir.path().join("shared"), |builder| builder.app(AppBuilder::share_runtime)).await?;
+    let shared =
+        pair(&dir.path().join("shared"), |builder| builder.map_runtime(quorate_runtime::Builder::share_runtime))
+            .await?;
     let targets = |[owner, other]: &[Cluster; 2]| {
         [Target::Hosted(owner.actor("a")), Target::Hosted(other.actor("a")), Target::Entity(owner.clone())]
     };

@@ -28,7 +28,7 @@ async def follow(url: str, key: int, connected: asyncio.Event) -> list[float]:
     address = urlsplit(url)
     reader, writer = await asyncio.open_connection(address.hostname, address.port)
     # An answer of HTTP/1.0 has no chunks.
-    writer.write(f"GET {RUNS}/{key}/output HTTP/1.0\r\nHost: bench\r\nAccept: text/event-stream\r\n\r\n".encode())
+    writer.write(f"GET {RUNS}/{key}/output HTTP/1.0\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n".encode())
     head = await reader.readuntil(b"\r\n\r\n")
     if head.split()[1] != b"200":
         raise SystemExit(f"the stream of run {key} was refused: {head!r}")

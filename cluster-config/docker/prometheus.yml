@@ -7,5 +7,6 @@ rule_files: [alerts.yml]
 
 scrape_configs:
   - job_name: quorate
+    authorization: { credentials_file: /run/secrets/prometheus }
     static_configs:
       - targets: ["n1:8080", "n2:8080", "n3:8080"]

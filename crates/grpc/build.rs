@@ -9,6 +9,15 @@ const HEALTH: &str = "src/grpc/health/v1/health.proto";
 const PACKAGE: &str = "quorate.v1";
 /// Texts that hold JSON.
 const JSON_FIELDS: [&str; 4] = ["payload", "result", "document", "patch"];
+/// Fields that the routes require, and in which 0 or an empty text is a value.
+const REQUIRED_FIELDS: [(&str, &str); 6] = [
+    ("OrderItem", "unit_price"),
+    ("Adjustment", "amount"),
+    ("Money", "amount"),
+    ("Address", "line1"),
+    ("Address", "city"),
+    ("Address", "country"),
+];
 
 fn main() -> Result<(), Box<dyn Error>> {
     let out = env::var("OUT_DIR")?;
@@ -40,29 +49,24 @@ fn generate_services(descriptors: &Path) -> Result<(), Box<dyn Error>> {
             let with = match (field.type_name(), field.r#type().as_str_name()) {
                 (".google.protobuf.Duration", _) => "duration".to_owned(),
                 (".google.protobuf.Timestamp", _) => "time".to_owned(),
-                (name, "TYPE_ENUM") => format!("Name::<{}>", name.trim_start_matches(".quorate.v1.")),
+                (name, "TYPE_ENUM") => {
+                    let is_repeated = field.label().as_str_name() == "LABEL_REPEATED";
+                    let codec = if is_repeated { "Names" } else { "Name" };
+                    format!("{codec}::<{}>", name.trim_start_matches(".quorate.v1."))
+                }
                 _ if JSON_FIELDS.contains(&field.name()) => "text".to_owned(),
                 _ => String::new(),
             };
             if !with.is_empty() {
                 config.field_attribute(&path, format!("#[serde(with = \"crate::json::{with}\")]"));
             }
-            // A line without an amount is wrong, and one that costs nothing is not.
-            if !matches!((message.name(), field.name()), ("OrderItem", "unit_price") | ("Adjustment", "amount")) {
+            if !REQUIRED_FIELDS.contains(&(message.name(), field.name())) {
                 config.field_attribute(&path, "#[serde(skip_serializing_if = \"crate::json::is_default\")]");
             }
         }
     }
     config.message_attribute(".", "#[derive(serde::Serialize, serde::Deserialize)] #[serde(default)]");
-    // Released with these traits. prost leaves them out of a message that has a list of messages.
-    config.message_attribute(format!(".{PACKAGE}.CancelOrderRequest"), "#[derive(Eq, Hash)]");
-    // A new value would break a program that matches all of them.
-    config.field_attribute(format!(".{PACKAGE}.PaymentStatus.PAYMENT_STATUS_PENDING"), "#[serde(alias = \"due\")]");
     config.enum_attribute(".", "#[derive(serde::Serialize, serde::Deserialize)] #[serde(rename_all = \"snake_case\")]");
-    // With default methods, a new call does not break a program that implements a service.
-    tonic_prost_build::configure()
-        .build_client(false)
-        .generate_default_stubs(true)
-        .compile_fds_with_config(files, config)?;
+    tonic_prost_build::configure().build_client(false).compile_fds_with_config(files, config)?;
     Ok(())
 }

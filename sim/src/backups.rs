@@ -145,7 +145,7 @@ fn never_sent(file: &[u8]) -> Vec<String> {
                     format!("CUT: shard {shard} has received {number} of shard {source}, which has sent {sent:?}")
                 }));
             }
-            Section::End { .. } | Section::Trailer => {}
+            _ => {}
         }
     }
     wrong

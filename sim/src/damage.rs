@@ -13,11 +13,9 @@ use crate::{
     world::{World, name},
 };
 use bytes::Bytes;
-use quorate::{
-    Context, Decision, Entity,
-    cluster::RefillError,
-    entity::{GroupId, ShardId},
-};
+use quorate::{Context, Decision, Entity, entity::ShardId};
+use quorate_entity::GroupId;
+use quorate_runtime::cluster::RefillError;
 use quorate_runtime::probe::Point;
 use quorate_storage::{StateChange, StateRead, Storage, Write};
 use rand::{RngExt, rngs::StdRng};

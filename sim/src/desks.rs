@@ -10,7 +10,6 @@ use crate::{
 use futures::future::join_all;
 use parking_lot::Mutex;
 use quorate::prelude::*;
-use quorate_net::transport::PROTOCOLS;
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use serde::{Deserialize, Serialize};
@@ -116,7 +115,7 @@ impl<const IS_SINGLETON: bool> Actor for Desk<IS_SINGLETON> {
         if let Some(nested) = nested {
             send(cluster, *nested, false).await;
         }
-        if *cluster.phase().borrow() == quorate::cluster::Phase::Draining {
+        if *cluster.phase().borrow() == quorate_runtime::cluster::Phase::Draining {
             counters::count(FINISHES_IN_STOP);
         }
         desks.0.lock().ended.insert(number);
@@ -158,8 +157,7 @@ async fn run_client(world: &World, end: Instant, mut random: StdRng) {
     while Instant::now() < end {
         pause(&mut random, 0..=800).await;
         let Some(up) = world.node(random.random_range(0..world.size())) else { continue };
-        // The last release neither takes tells, nor waits for the actors of an earlier owner.
-        if !up.is_in_balancer() || up.cluster.common_protocol() < *PROTOCOLS.end() {
+        if !up.is_in_balancer() {
             continue;
         }
         let _in_progress = up.requests.token();

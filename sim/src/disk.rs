@@ -6,7 +6,7 @@ use crate::counters;
 use bytes::Bytes;
 use bytesize::ByteSize;
 use parking_lot::Mutex;
-use quorate::entity::GroupId;
+use quorate_entity::GroupId;
 use quorate_storage::{
     DiskSpace, Done, EntryRecord, Error, FORMAT, GroupState, MemoryStorage, Options, PurgeStep, StateChange, StateRead,
     Steps, Storage, Write,

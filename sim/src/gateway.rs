@@ -2,9 +2,10 @@
 //! with the payments.
 
 use quorate::shop::gateway::{
-    Error, PaymentGateway, attempt_through,
-    messages::{GatewayRequest, GatewayResponse, Operation, operation_of},
+    Error, PaymentGateway,
+    messages::{GatewayRequest, GatewayResponse, Operation},
 };
+use quorate_shop::gateway::{attempt_through, messages::operation_of};
 use quorate_test_gateway::{Intent, Ledger, Request};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{

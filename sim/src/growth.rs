@@ -16,8 +16,9 @@ use crate::{
 use quorate::{
     Cluster,
     cluster::{GrowError, Growth, Receipt},
-    entity::{GroupId, ShardId},
+    entity::ShardId,
 };
+use quorate_entity::GroupId;
 use quorate_runtime::probe::Point;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{ops::RangeInclusive, time::Duration};

@@ -123,7 +123,7 @@ pub async fn ask_until(world: &World, end: Instant) {
         let Some(Err(error)) = up.gone.run_until_cancelled(up.cluster.actor::<Probe>(ID).ask(number)).await else {
             continue;
         };
-        let may_be_handled = matches!(error, Unavailable::OutcomeUnknown { .. });
+        let may_be_handled = error.is_outcome_unknown();
         if world.settings.is_planned || !may_be_handled && world.singleton.0.lock().handled.contains(&number) {
             violation(format!("SINGLETON: request {number} gets: {error}"));
         }

@@ -18,10 +18,11 @@ use axum::Router;
 use parking_lot::{Mutex, MutexGuard};
 use quorate::{
     Cluster, Config,
-    cluster::{Clock, ClockHand, Environment, Phase},
+    cluster::{Clock, ClockHand},
     entity::NodeId,
 };
 use quorate_net::{membership, transport};
+use quorate_runtime::cluster::{Environment, Phase};
 use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -313,9 +314,11 @@ impl World {
         let (network, gossip) = (self.network.clone(), Some(self.gossip.clone()));
         let builder = Cluster::simulated(config, Environment { storage, network, gossip });
         let builder = if i == 0 { builder.owner_priority(self.settings.first_priority) } else { builder };
-        let builder = quorate::shop::register_with(builder.clock(clock), self.gateway.clone());
-        let builder =
-            quorate::work::register(builder).entity::<crate::tell_order::Notebook>().entity::<crate::damage::Canary>();
+        let builder = builder.clock(clock).app(quorate::shop::Shop::new().gateway(self.gateway.clone()));
+        let builder = builder
+            .app(quorate::work::Work::new())
+            .entity::<crate::tell_order::Notebook>()
+            .entity::<crate::damage::Canary>();
         let mut builder = self.singleton.register(builder.entity::<Alarm>(), gone.clone());
         if self.settings.is_planned {
             builder = self.desks.register(builder);

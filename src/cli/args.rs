@@ -41,7 +41,6 @@ pub(super) enum Command {
     /// List the hosted actors, the consumers and the entities that have failed, or restart an actor
     Actors(super::actors::Actors),
     /// List the entities' jobs that have not ended (not the tasks of queues)
-    #[command(visible_alias = "tasks")]
     Jobs(List),
     /// List, show, retry or discard dead letters: jobs, tasks and messages that were given up
     DeadLetters(DeadLetters),
@@ -104,9 +103,10 @@ over the environment, the environment over the file, and the file over the defau
 
 A cluster of one:
   quorate node --name a --listen 127.0.0.1:7101 --seeds 127.0.0.1:7101 --data-dir ./a
-One of three (the same seeds and secret on each):
+One of three (the same seeds, secret and tokens on each):
   quorate node --name a --listen 10.0.0.1:7101 --http 0.0.0.0:8080 --data-dir /var/lib/quorate \\
-    --seeds 10.0.0.1:7101,10.0.0.2:7101,10.0.0.3:7101 --secret-file /etc/quorate/secret
+    --seeds 10.0.0.1:7101,10.0.0.2:7101,10.0.0.3:7101 --secret-file /etc/quorate/secret \\
+    --set http.tokens=ops:admin:/etc/quorate/tokens/ops
 
 SIGTERM or Ctrl-C drains the node: /readyz fails, and the node still serves requests for http.drain_delay (a
 second signal ends this wait). It then finishes open requests, hands over its shards and exits with 0.")]
@@ -408,13 +408,13 @@ pub(super) struct BackupSource {
 Restores into a NEW cluster without data. The number of its shards may differ. Checks the whole backup before it
 sends anything. The cluster serves no requests until the restore is complete. To continue after an
 interruption, repeat the command. Make sure that the old cluster never runs again: both would send the same effects.
-Then it repeats the erasures that the backup lacks, from the record in the store. A file has no such record.
-It lists the shared settings that differ from the backup's, and the tokens, which are suspended."
+Then it repeats the erasures that the backup lacks, from the record in its store, or for a file in the cluster's `backup.to`.
+It lists the shared settings that differ from the backup's, and the tokens and webhook endpoints, which are suspended."
 )]
 pub(super) struct Restore {
     #[command(flatten)]
     pub source: Option<BackupSource>,
-    /// The store with the record of erasures (`backup.to`), if the backup is not in it
+    /// The store with the record of erasures (the old `backup.to`), if it is neither the backup's nor this cluster's
     #[arg(long, value_name = "STORE", requires = "from")]
     pub erasures: Option<String>,
     /// Let the work go on that waits because this setting differs from the backup's; also alone, after the restore
@@ -476,7 +476,7 @@ pub(super) enum ConfigCommand {
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Links between nodes are encrypted and authenticated if every node has a certificate of the same
+Each node proves its name on its links to the others if every node has a certificate of the same
 authority:
   quorate certs init                         once, on a machine where ca.key stays secret
   quorate certs node n1                      for each node, by its name

@@ -53,6 +53,7 @@ fn check(file: &Path, json: bool) -> Result<(), Failure> {
 fn file_problems(config: &crate::Config) -> Vec<String> {
     let results = [
         config.cluster.resolve_secret().map(drop),
+        config.check_exposure(),
         Tls::open(&config.transport.tls, &config.node.name).map(drop),
         #[cfg(feature = "shop")]
         quorate_client::outbound::Trust::of(&config.outbound).map(drop),

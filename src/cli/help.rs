@@ -11,7 +11,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Commands for trials", &["demo", "dev", "chaos", "bench", "verify"]),
     ("Commands to set up a cluster", &["init", "node", "tokens", "config", "certs"]),
     ("Commands for operators", &["status", "ready", "members", "shards", "leave", "remove", "grow", "hold"]),
-    ("Commands for backups and repairs", &["backup", "restore", "salvage", "replicas", "refill"]),
+    ("Commands for backups and repairs", &["backup", "restore", "webhooks", "salvage", "replicas", "refill"]),
     ("Commands for developers of apps", &["entity", "actors", "jobs", "queues", "dead-letters", "documents", "mirror"]),
     ("Commands for the staff of a shop", &["sagas", "reconcile", "erase"]),
 ];
@@ -69,11 +69,7 @@ fn with_groups(root: Command) -> Command {
         }
         for command in commands {
             let about = command.get_about().unwrap_or_default();
-            template += &format!("  {literal}{:width$}{literal:#}  {about}", command.get_name());
-            for alias in command.get_visible_aliases() {
-                template += &format!(" [alias: {alias}]");
-            }
-            template.push('\n');
+            template += &format!("  {literal}{:width$}{literal:#}  {about}\n", command.get_name());
         }
     }
     template += &format!("\n{header}Options:{header:#}\n{{options}}{{after-help}}");

@@ -16,8 +16,7 @@ const ERROR_SHOWN_MAX: usize = 60;
 
 /// `quorate jobs`
 pub(super) async fn jobs(args: &List) -> Result<(), Failure> {
-    // Nodes of every release have this path.
-    show_page(args, "/admin/v1/tasks", "", render_tasks).await?;
+    show_page(args, "/admin/v1/jobs", "", render_tasks).await?;
     if cfg!(feature = "work") && !args.operator.json {
         output::note("these are the jobs of entities; `quorate queues` shows the tasks of queues");
     }

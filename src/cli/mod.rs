@@ -18,7 +18,7 @@
 //! Invariants:
 //! - The requested output goes to stdout, everything else to stderr.
 //! - An error is one line, `error: …`, that includes the fix.
-//! - The exit code is 0, 1, 2 or 3, as [`Failure`] defines them.
+//! - The exit code is 0, 1, 2 or 3, as `Failure` defines them.
 //! - Texts write commands as `quorate status`. Help, errors and notes get the program's name when they are printed.
 //!   Answers may contain users' data, so each of their hints gets the name by itself.
 
@@ -54,15 +54,10 @@ mod target;
 mod tokens;
 mod verify;
 
-#[cfg(feature = "cli")]
-#[allow(deprecated)]
-#[doc(hidden)]
-pub use crate::compat::nested::http;
-pub use failure::Failure;
-
 use crate::signals;
 use args::Command;
 use clap::{ArgMatches, FromArgMatches as _};
+use failure::Failure;
 use futures::FutureExt as _;
 use program::Program;
 use std::process::ExitCode;

@@ -41,6 +41,7 @@ pub(super) fn run(args: &args::Node, program: Program) -> Result<(), Failure> {
     }
     config.cluster.resolve_secret().map_err(Failure::usage)?;
     config.http.check_files().map_err(Failure::usage)?;
+    config.check_exposure().map_err(Failure::usage)?;
     let (exporter, spans) = traces(&config)?.unzip();
     telemetry::__private::Stderr::detach().map_err(super::no_runtime)?;
     match telemetry::init(&config.telemetry, exporter) {
@@ -52,12 +53,6 @@ pub(super) fn run(args: &args::Node, program: Program) -> Result<(), Failure> {
             ));
         }
         other => other.map_err(|error| Failure::usage(error.to_string()))?,
-    }
-    if config.http.tokens.is_empty() && config.node.serves_others() {
-        tracing::warn!(
-            http = config.node.http,
-            "no `http.tokens`: every client that reaches this address can use the API; administration is limited to this machine"
-        );
     }
     usable_directory(&config.node.data_dir)?;
     let http = bind_http(&config)?;
@@ -135,7 +130,7 @@ async fn start(loaded: Loaded, program: Program, allow_faults: bool) -> Result<(
 fn refused(error: StartError) -> Failure {
     match error {
         StartError::Config(text) => Failure::usage(text),
-        StartError::Failed(text) => Failure::operation(text),
+        other => Failure::operation(other.to_string()),
     }
 }
 

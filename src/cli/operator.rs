@@ -1,5 +1,6 @@
 //! Commands that send requests to a running node.
 
+pub(super) mod endpoints;
 mod schedules;
 mod upkeep;
 
@@ -24,16 +25,22 @@ use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 /// replica lags, if work waits after a restore, or if a certificate has expired.
 pub(super) async fn status(args: &Operator) -> Result<(), Failure> {
     let client = client(&args.target).await?;
-    let mut answer = status_with_lag(&client).await?;
+    let mut answer = get(&client, "/admin/v1/status?lag=true").await?;
     let wrong = replicas::wrong(&client).await?;
     let wrong_replicas = replicas::problem(&wrong);
     let mut warnings = list(&answer["warnings"]).to_vec();
+    let mut suspended = Vec::new();
     if list(&answer["shards_without_quorum"]).is_empty() {
+        match endpoints::suspended_for_status(&client).await {
+            Ok(found) => suspended = found,
+            Err(warning) => warnings.push(warning.into()),
+        }
         warnings.extend(schedules::warnings(&client).await.into_iter().map(Value::from));
     }
     if let Some(fields) = answer.as_object_mut() {
         fields.insert("warnings".into(), warnings.into());
         fields.insert("wrong_replicas".into(), wrong.into());
+        fields.insert("suspended_webhook_endpoints".into(), suspended.into());
     }
     output::answer(&if args.json { answer.to_string() } else { render_status(&answer) })?;
     if let Some((finding, advice)) = wrong_replicas {
@@ -78,13 +85,6 @@ pub(super) async fn status(args: &Operator) -> Result<(), Failure> {
     };
     let members = get(&client, "/admin/v1/members").await?;
     Err(Failure::operation(format!("{problem}: {}", advice(&members))))
-}
-
-async fn status_with_lag(client: &Client) -> Result<Value, Failure> {
-    const PATH: &str = "/admin/v1/status";
-    let response = client.get(&format!("{PATH}?lag=true")).await.map_err(|error| failure(&error))?;
-    // An older node does not know the parameter.
-    if response.status == 400 { get(client, PATH).await } else { accept(&client.url(), PATH, &response) }
 }
 
 /// The advice for missing replicas.
@@ -262,9 +262,12 @@ fn render_status(status: &Value) -> String {
     let warnings = list(&status["warnings"]).iter().map(|warning| ("warning", text(warning)));
     let settings = render_settings(&status["differing_settings"]).into_iter().map(|line| ("OTHER SETTINGS", line));
     let unaccepted = upkeep::render_unaccepted(status).map(|line| ("NOT AS IN BACKUP", line));
+    let suspended = list(&status["suspended_webhook_endpoints"]).iter();
+    let suspended = suspended.map(|endpoint| ("SUSPENDED WEBHOOK", endpoints::render(endpoint)));
     rows.into_iter()
         .chain(settings)
         .chain(unaccepted)
+        .chain(suspended)
         .chain(warnings)
         .map(|(label, value)| format!("{label:<18}{value}\n"))
         .collect()
@@ -305,10 +308,9 @@ fn render_lagging(lagging: &Value) -> String {
             None => format!("{place} (no answer)"),
         }
     };
-    match lagging.as_array() {
-        None => "unknown: this node runs an older release".into(),
-        Some(lagging) if lagging.is_empty() => "none".into(),
-        Some(lagging) => lagging.iter().map(render).collect::<Vec<_>>().join(", "),
+    match list(lagging) {
+        [] => "none".into(),
+        lagging => lagging.iter().map(render).collect::<Vec<_>>().join(", "),
     }
 }
 
@@ -499,7 +501,6 @@ mod tests {
         ]);
         assert_eq!(render_lagging(&lagging), "shard 2 on n3 (812 entries behind), the catalog on n2 (no answer)");
         assert_eq!(render_lagging(&serde_json::json!([])), "none");
-        assert!(render_lagging(&Value::Null).starts_with("unknown"));
     }
 
     #[test]

@@ -45,8 +45,9 @@ impl Spans {
 /// Exports the spans of the node `name` to the collector at `endpoint`.
 pub(super) fn start(endpoint: &str, name: &str) -> Result<(Exporter, Spans), String> {
     let url = endpoint.trim_end_matches('/');
-    HttpUrl::parse(url).map_err(|why| format!("`telemetry.otlp_endpoint` = {endpoint}: {why}"))?;
-    let failed = |error: &dyn fmt::Display| format!("`telemetry.otlp_endpoint` = {endpoint}: {error}");
+    let shown = crate::config::without_credentials(endpoint);
+    let failed = |error: &dyn fmt::Display| format!("`telemetry.otlp_endpoint` = {shown}: {error}");
+    HttpUrl::parse(url).map_err(|why| failed(&why))?;
     let runtime = runtime::Builder::new_current_thread().enable_all().build().map_err(|error| failed(&error))?;
     let client = Client::new(Trust::system(), CONNECT_TIMEOUT);
     let sender = Sender { client, runtime, is_failing: AtomicBool::new(false) };

@@ -3,7 +3,7 @@
 use super::{
     Failure,
     args::{Operator, Refill},
-    operator::{accept, client, failure, list, text},
+    operator::{accept, client, failure, get, list, text},
     output,
     table::Table,
 };
@@ -37,14 +37,11 @@ pub(super) async fn refill(args: &Refill) -> Result<(), Failure> {
     })
 }
 
-/// The replicas that are barred or differ from another one. A node of an older release names none.
+/// The replicas that are barred or differ from another one.
 pub(super) async fn wrong(client: &Client) -> Result<Vec<Value>, Failure> {
-    let response = client.get(REPLICAS).await.map_err(|error| failure(&error))?;
-    if response.status == 404 {
-        return Ok(Vec::new());
-    }
+    let replicas = get(client, REPLICAS).await?;
     let is_wrong = |replica: &&Value| replica["state"] != "sound" || !list(&replica["differs_from"]).is_empty();
-    Ok(list(&accept(&client.url(), REPLICAS, &response)?).iter().filter(is_wrong).cloned().collect())
+    Ok(list(&replicas).iter().filter(is_wrong).cloned().collect())
 }
 
 /// The worst finding among the wrong replicas, and the advice for it.

@@ -58,7 +58,5 @@ pub(super) async fn ready(target: &Target) -> Result<(), Failure> {
 }
 
 async fn probe(client: &Client) -> Result<Response, Error> {
-    let response = client.get("/readyz?serving=true").await?;
-    // An older node does not know the parameter.
-    if response.status == 400 { client.get("/readyz").await } else { Ok(response) }
+    client.get("/readyz?serving=true").await
 }

@@ -99,7 +99,7 @@ pub(super) async fn run(args: &Tokens) -> Result<(), Failure> {
     }
 }
 
-/// The suspended tokens, as the list of tokens has them. A node of an older version has none.
+/// The suspended tokens, as the list of tokens has them.
 pub(super) async fn suspended(client: &Client) -> Result<Vec<Value>, Failure> {
     let all = get(client, TOKENS).await?;
     Ok(list(&all).iter().filter(|token| token["suspended"] == true).cloned().collect())

@@ -25,7 +25,7 @@ impl Builder {
         make: impl Fn(Placed) -> (A, A::Arguments) + Send + Sync + 'static,
     ) -> Self {
         let make = move |node, id: &str, fence| make(Placed { id: id.to_owned(), cluster: Cluster(node), fence });
-        self.map(|runtime| runtime.host(hosting, make))
+        self.map_runtime(|runtime| runtime.host(hosting, make))
     }
 
     /// Passes every change of these [published](Builder::publish) types to `handler`, at least once. A new consumer first
@@ -43,7 +43,7 @@ impl Builder {
         Fut: Future<Output = Result<(), E>> + Send + 'static,
     {
         let types = types.into_iter().map(Into::into).collect();
-        self.map(|runtime| runtime.consume(name, types, move |node, batch| handler(Cluster(node), batch)))
+        self.map_runtime(|runtime| runtime.consume(name, types, move |node, batch| handler(Cluster(node), batch)))
     }
 }
 

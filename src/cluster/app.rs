@@ -1,11 +1,12 @@
 //! [`App`]: entities, handlers and routes that are registered together.
 
-use super::{AppBuilder, Builder};
+use super::Builder;
 
 /// Entities, task handlers and routes that [`Builder::app`] registers together. Make your own with [`app`].
-pub trait App: FnOnce(AppBuilder) -> AppBuilder {}
-
-impl<F: FnOnce(AppBuilder) -> AppBuilder> App for F {}
+pub trait App {
+    /// Registers the parts of this app.
+    fn register(self, builder: Builder) -> Builder;
+}
 
 /// Makes an app of a function that registers its parts.
 ///
@@ -21,5 +22,13 @@ impl<F: FnOnce(AppBuilder) -> AppBuilder> App for F {}
 /// let builder = Cluster::in_memory(1).app(mail("localhost".into()));
 /// ```
 pub fn app(register: impl FnOnce(Builder) -> Builder) -> impl App {
-    move |runtime: AppBuilder| AppBuilder::from(register(runtime.into()))
+    FromFunction(register)
+}
+
+struct FromFunction<F>(F);
+
+impl<F: FnOnce(Builder) -> Builder> App for FromFunction<F> {
+    fn register(self, builder: Builder) -> Builder {
+        (self.0)(builder)
+    }
 }

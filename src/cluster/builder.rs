@@ -4,7 +4,7 @@ use super::{
     App, AppBuilder, Clock, Cluster, Extension, StartError, TaskContext, TaskError, TaskQueue,
     backup::{Salvage, SalvageError},
 };
-use crate::config::Config;
+use crate::config::{Config, Loaded};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     io,
@@ -21,7 +21,7 @@ pub struct Builder {
     parts: Box<Parts>,
 }
 
-/// All that the runtime's builder does not know. It is that builder's attachment while an app registers.
+/// All that the runtime's builder does not know.
 #[derive(Default)]
 struct Parts {
     config: Config,
@@ -39,22 +39,14 @@ type AtStart = Box<dyn FnOnce(AppBuilder, &Config) -> Result<AppBuilder, StartEr
 
 impl Builder {
     pub(super) fn new(runtime: AppBuilder, config: Config, is_whole: bool) -> Self {
-        let runtime = runtime.convert_format_1(crate::compat::format_1::convert);
+        let runtime = runtime.convert_format_1(crate::stored::format_1::convert);
         Self { runtime, parts: Box::new(Parts { config, is_whole, ..Parts::default() }) }
     }
 
     /// Registers an app with its entities, handlers and routes: `Shop::new()`, `Work::new()`, or one from
     /// [`app`](super::app()).
     pub fn app(self, app: impl App) -> Self {
-        Self::from(app(self.into()))
-    }
-
-    /// Like [`Builder::app`], for a registration that can fail.
-    ///
-    /// # Errors
-    /// Those of `register`.
-    pub fn try_app<E>(self, register: impl FnOnce(AppBuilder) -> Result<AppBuilder, E>) -> Result<Self, E> {
-        register(self.into()).map(Self::from)
+        app.register(self)
     }
 
     /// Adds routes to the node's own, with their description and console pages. They require `http.tokens` like all
@@ -67,19 +59,19 @@ impl Builder {
 
     /// Registers an entity type. Register the same ones on every node.
     pub fn entity<E: quorate_entity::Entity>(self) -> Self {
-        self.map(|runtime| runtime.entity::<E>())
+        self.map_runtime(|runtime| runtime.entity::<E>())
     }
 
     /// Registers an entity type, and lets the feed of changes show it. [`Cluster::set_feed`] chooses the types that it
     /// does show. Do the same on every node.
     pub fn publish<E: quorate_entity::Published>(self) -> Self {
-        self.map(|runtime| runtime.publish::<E>())
+        self.map_runtime(|runtime| runtime.publish::<E>())
     }
 
     /// Sets the pause of a command that makes an entity of this type panic. It doubles from `min` to `max` with each
     /// further panic. The default is from 10 ms to 10 s. Other commands do not wait.
     pub fn entity_backoff<E: quorate_entity::Entity>(self, min: Duration, max: Duration) -> Self {
-        self.map(|runtime| runtime.entity_backoff::<E>(min, max))
+        self.map_runtime(|runtime| runtime.entity_backoff::<E>(min, max))
     }
 
     /// Registers the handler of the tasks called `name`. It runs at least once for each task. Its input is any type
@@ -92,13 +84,13 @@ impl Builder {
         F: Fn(TaskContext, P) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<R, TaskError>> + Send + 'static,
     {
-        self.map(|runtime| runtime.task_handler(name, handler))
+        self.map_runtime(|runtime| runtime.task_handler(name, handler))
     }
 
     /// Sets the options of the queue for the handler `name`. Set the same on every node.
     pub fn task_queue(self, name: &str, queue: TaskQueue) -> Self {
         if self.parts.at_start.is_empty() {
-            return self.map(|runtime| runtime.task_queue(name, queue));
+            return self.map_runtime(|runtime| runtime.task_queue(name, queue));
         }
         // After the apps that register at the start, so that it can change their queues.
         let name = name.to_owned();
@@ -139,7 +131,7 @@ impl Builder {
     /// Adds parts that need a handle of the node, before each node starts: taps, task handlers that ask entities,
     /// background work. Do the same on every node.
     pub fn extend(self, extension: impl Fn(&mut Extension<'_>) + Send + 'static) -> Self {
-        self.map(|runtime| runtime.extend(extension))
+        self.map_runtime(|runtime| runtime.extend(extension))
     }
 
     /// Changes the configuration before the start: of the node, or of every node of an in-memory cluster.
@@ -148,7 +140,7 @@ impl Builder {
         let change = Mutex::new(change);
         let change: Change = Arc::new(move |config| change.lock().unwrap_or_else(PoisonError::into_inner)(config));
         self.parts.changes.push(change.clone());
-        self.map(|runtime| {
+        self.map_runtime(|runtime| {
             runtime.configure(move |node| {
                 let mut config = Config::of(node.clone());
                 change(&mut config);
@@ -160,31 +152,30 @@ impl Builder {
     /// Sets the version of the app, such as `env!("CARGO_PKG_VERSION")`. Versions are compared only for equality: see
     /// [`Cluster::all_members_run`]. Operators see it in the list of members.
     pub fn app_version(self, version: impl Into<String>) -> Self {
-        self.map(|runtime| runtime.app_version(version))
+        self.map_runtime(|runtime| runtime.app_version(version))
     }
 
     /// Sets `node.owner_priority`, which is 1 by default. The reachable replica with the highest one owns its shard.
-    /// [`Loaded::into_builder`](crate::config::Loaded::into_builder) takes the value from a configuration.
     pub fn owner_priority(self, priority: u32) -> Self {
-        self.map(|runtime| runtime.owner_priority(priority))
+        self.configure(move |config| config.node.owner_priority = priority)
     }
 
     /// Lets the node start although it misreads stored entities of this type, and only logs that. Use it if those
     /// entities are no longer needed.
     pub fn accept_misread(self, entity_type: &str) -> Self {
-        self.map(|runtime| runtime.accept_misread(entity_type))
+        self.map_runtime(|runtime| runtime.accept_misread(entity_type))
     }
 
     /// Sets the clock of the owners, for tests of long time spans: see [`Clock::movable`].
     pub fn clock(self, clock: Clock) -> Self {
-        self.map(|runtime| runtime.clock(clock))
+        self.map_runtime(|runtime| runtime.clock(clock))
     }
 
     /// Allows fault injection into disk, clock and network, for tests. Never use it in production: any client of the
     /// HTTP interface can then end the node. The node's clock is then controlled by the faults, and
     /// [`Builder::clock`] has no effect.
     pub fn allow_faults(self) -> Self {
-        self.map(AppBuilder::allow_faults)
+        self.map_runtime(AppBuilder::allow_faults)
     }
 
     /// Reads the data directory of a stopped node as a backup, and starts no node. It blocks. The directory is not
@@ -222,7 +213,9 @@ impl Builder {
         self
     }
 
-    pub(crate) fn map(self, change: impl FnOnce(AppBuilder) -> AppBuilder) -> Self {
+    /// Changes the runtime's builder. Only for Quorate's own apps and tests.
+    #[doc(hidden)]
+    pub fn map_runtime(self, change: impl FnOnce(AppBuilder) -> AppBuilder) -> Self {
         Self { runtime: change(self.runtime), ..self }
     }
 
@@ -256,6 +249,7 @@ impl Builder {
             let Parts { mut config, routes, .. } = *parts;
             config.fit_http_to_memory();
             config.http.check_files().map_err(StartError::Config)?;
+            config.check_exposure().map_err(StartError::Config)?;
             // Before the first thing is counted.
             quorate_telemetry::metrics();
             let mounted = super::routes::Mounted::new(&runtime, config, routes);
@@ -265,17 +259,10 @@ impl Builder {
     }
 }
 
-impl From<Builder> for AppBuilder {
-    fn from(Builder { mut runtime, parts }: Builder) -> Self {
-        *runtime.attachment() = Some(parts);
-        runtime
-    }
-}
-
-impl From<AppBuilder> for Builder {
-    fn from(mut runtime: AppBuilder) -> Self {
-        let parts = runtime.attachment().take().and_then(|parts| parts.downcast::<Parts>().ok());
-        Self { runtime, parts: parts.unwrap_or_default() }
+impl Loaded {
+    /// Like [`Cluster::builder`], with this configuration.
+    pub fn into_builder(self) -> Builder {
+        Cluster::builder(self.config)
     }
 }
 

@@ -1,19 +1,17 @@
 //! [`Cluster`]: the handle that a program holds.
 
 use super::{
-    AppCluster, AskError, Builder, Consistency, CutLink, DeadLetterStatus, EffectId, EntityRef, EntityStatus,
-    Environment, FaultError, FaultSwitch, Feed, FeedError, FeedSettings, FeedStatus, Finding, GrowError, Growth,
-    GrowthPlan, Held, HoldError, HoldStatus, Idempotency, Listed, Listing, MemberStatus, Network, NodeStatus,
-    OwnerService, Page, Phase, Receipt, ReceiptStatus, Removal, RemoveError, ResolveError, Resolved, ShardFeed,
-    ShardHash, ShardStatus, TaskStatus, Unavailable,
-    backup::{Backup, Lineage, RestoreError, RestoredBackup},
+    AppCluster, Builder, DeadLetterStatus, EffectId, EntityRef, FeedError, FeedSettings, FeedStatus, GrowError, Growth,
+    GrowthPlan, Held, HoldError, Idempotency, Listed, Listing, MemberStatus, Network, OwnerService, Page, Receipt,
+    ReceiptStatus, ResolveError, Resolved, ShardFeed, TaskStatus, Unavailable,
+    backup::{Backup, RestoreError, RestoredBackup},
 };
 use crate::config::Config;
 use bytes::Bytes;
 use futures::Stream;
-use quorate_entity::{Entity, NodeId, ShardId};
-use std::{collections::BTreeMap, convert::Infallible, fmt::Display, ops::Deref, path::PathBuf, time::Duration};
-use tokio::sync::watch;
+use quorate_entity::{Entity, ShardId};
+use quorate_runtime::cluster::Environment;
+use std::{collections::BTreeMap, fmt::Display, ops::Deref, path::PathBuf, time::Duration};
 
 /// A handle to a running node and its entities. [`Cluster::in_memory`] returns a handle to several nodes. Cheap to
 /// clone.
@@ -47,6 +45,7 @@ impl Cluster {
 
     /// One node in this process, in an environment that the caller provides. The caller can start, crash and restart
     /// it. [`Builder::start`] returns before it has joined: see [`Cluster::ready`].
+    #[doc(hidden)]
     pub fn simulated(config: Config, environment: Environment) -> Builder {
         // It has neither a directory nor ports, which a whole configuration must name.
         Builder::new(AppCluster::simulated(config.runtime(), environment), config, false)
@@ -139,19 +138,9 @@ impl Cluster {
         self.0.settle().await
     }
 
-    /// Waits until this node is [`Phase::Ready`].
+    /// Waits until this node has joined its cluster, and has recovered its data.
     pub async fn ready(&self, timeout: Duration) -> Result<(), Unavailable> {
         self.0.ready(timeout).await
-    }
-
-    /// This node's present phase, and its changes.
-    pub fn phase(&self) -> watch::Receiver<Phase> {
-        self.0.phase()
-    }
-
-    /// Makes `/readyz` fail, so that load balancers send requests elsewhere. The node still serves everything.
-    pub fn begin_draining(&self) {
-        self.0.begin_draining();
     }
 
     /// Completes when this node begins to stop.
@@ -170,16 +159,6 @@ impl Cluster {
         self.0.shutdown().await;
     }
 
-    /// Begins to remove a member permanently; it may be down. Other nodes take over its replicas first.
-    pub async fn remove(&self, name: &str, idempotency: Option<Idempotency>) -> Result<Removal, RemoveError> {
-        self.0.remove(name, idempotency).await
-    }
-
-    /// Removes this node permanently, waits until other nodes have its replicas, and stops it.
-    pub async fn leave(&self) -> Result<(), Unavailable> {
-        self.0.leave().await
-    }
-
     /// Completes when this node has left its cluster. It runs until [`Cluster::shutdown`].
     pub async fn left(&self) {
         self.0.left().await;
@@ -188,16 +167,6 @@ impl Cluster {
     /// The name of this node.
     pub fn name(&self) -> &str {
         self.0.name()
-    }
-
-    /// The runtime's sections of this node's configuration.
-    pub fn config(&self) -> &quorate_runtime::Config {
-        self.0.config()
-    }
-
-    /// This node's summary of itself and its shards.
-    pub fn status(&self) -> NodeStatus {
-        self.0.status()
     }
 
     /// The members, as this node knows them.
@@ -216,89 +185,9 @@ impl Cluster {
         self.0.all_members_run(version)
     }
 
-    /// Every shard, as seen from this node.
-    pub fn shards(&self) -> Vec<ShardStatus> {
-        self.0.shards()
-    }
-
-    /// True if this node's requests reach a member, over their link or through a relay.
-    pub fn reaches(&self, member: NodeId) -> bool {
-        self.0.reaches(member)
-    }
-
-    /// The cut links of this node, and of the members that it is linked with.
-    pub fn cut_links(&self) -> Vec<CutLink> {
-        self.0.cut_links()
-    }
-
-    /// The newest protocol version that every member speaks.
-    pub fn common_protocol(&self) -> u16 {
-        self.0.common_protocol()
-    }
-
-    /// The events of the cluster, as this node sees them.
-    pub fn feed(&self) -> &Feed {
-        self.0.feed()
-    }
-
-    /// Broken invariants that this node has found and that still exist.
-    pub fn findings(&self) -> Vec<Finding> {
-        self.0.findings()
-    }
-
-    /// The running hashes of this node's replicas, by shard.
-    pub fn state_hashes(&self) -> Vec<ShardHash> {
-        self.0.state_hashes()
-    }
-
     /// Checks a receipt against this node's replica. A write is proven once a majority of the replicas confirms it.
     pub fn check_receipt(&self, receipt: Receipt) -> Result<ReceiptStatus, quorate_storage::Error> {
         self.0.check_receipt(receipt)
-    }
-
-    /// The switch for fault injection, if the node was started with [`Builder::allow_faults`].
-    pub fn faults(&self) -> Result<&FaultSwitch, FaultError> {
-        self.0.faults()
-    }
-
-    /// Reads any entity by type and id, with its state as JSON.
-    pub async fn inspect(
-        &self,
-        entity_type: &str,
-        id: &str,
-        consistency: Consistency,
-    ) -> Result<(EntityStatus, serde_json::Value), Unavailable> {
-        self.0.inspect(entity_type, id, consistency).await
-    }
-
-    /// Stops an entity: it refuses all commands until [`Cluster::resume_entity`]. It can still be read.
-    pub async fn stop_entity(
-        &self,
-        entity_type: &str,
-        id: &str,
-        idempotency: Option<Idempotency>,
-    ) -> Result<Resolved, AskError<Infallible>> {
-        self.0.stop_entity(entity_type, id, idempotency).await
-    }
-
-    /// Resumes a stopped entity.
-    pub async fn resume_entity(
-        &self,
-        entity_type: &str,
-        id: &str,
-        idempotency: Option<Idempotency>,
-    ) -> Result<Resolved, AskError<Infallible>> {
-        self.0.resume_entity(entity_type, id, idempotency).await
-    }
-
-    /// Stops or resumes the entity with this type and id.
-    pub async fn set_stopped(
-        &self,
-        entity: (&str, &str),
-        stopped: bool,
-        idempotency: Option<Idempotency>,
-    ) -> Result<Resolved, AskError<Infallible>> {
-        self.0.set_stopped(entity, stopped, idempotency).await
     }
 
     /// Tasks that have not ended, after `after`: at most `limit`, and at most 100.
@@ -338,7 +227,7 @@ impl Cluster {
         self.0.discard_dead_letter(id, idempotency).await
     }
 
-    /// Holds the cluster until [`Cluster::end_hold`], also through restarts. Commands get [`Unavailable::held`], and
+    /// Holds the cluster until [`Cluster::end_hold`], also through restarts. Commands get [`Unavailable::Held`], and
     /// timers, jobs and tells wait. Reads and backups go on. Jobs in progress get `wait` to end.
     pub async fn hold(&self, wait: Duration) -> Result<Held, HoldError> {
         self.0.hold(wait).await
@@ -347,11 +236,6 @@ impl Cluster {
     /// Ends a hold. Does nothing if the cluster is not held.
     pub async fn end_hold(&self) -> Result<(), HoldError> {
         self.0.end_hold().await
-    }
-
-    /// The hold, as this node knows it. `None` if the cluster is not held.
-    pub async fn hold_status(&self) -> Option<HoldStatus> {
-        self.0.hold_status().await
     }
 
     /// Checks a move to `shards` shards as [`Cluster::grow`] does, and says what it needs. Changes nothing.
@@ -376,11 +260,6 @@ impl Cluster {
         self.0.growth().await
     }
 
-    /// The number of shards after the move in progress, as this node knows it. `None` without a move.
-    pub fn growing_to(&self) -> Option<u16> {
-        self.0.growing_to()
-    }
-
     /// Takes a backup of all shards at one moment. Read it at once: a part that is not requested within a minute is lost.
     pub async fn backup(&self) -> Result<Backup, Unavailable> {
         self.0.backup().await
@@ -394,9 +273,10 @@ impl Cluster {
         self.0.restore(file).await
     }
 
-    /// The lineage of this cluster, as this node's replicas know it.
-    pub async fn lineage(&self) -> Result<Lineage, Unavailable> {
-        self.0.lineage().await
+    /// Accepts that a setting differs from the one in the restored backup. After a restore with another `gateway.kind`,
+    /// payments wait for this call. It does nothing if no work waits for the setting.
+    pub async fn accept_setting(&self, key: &str) -> Result<(), Unavailable> {
+        self.0.accept_setting(key).await
     }
 }
 
@@ -412,7 +292,8 @@ impl From<Cluster> for AppCluster {
     }
 }
 
-/// For released programs that pass `&cluster` as an [`AppCluster`], and for the methods that only included apps need.
+/// Gives Quorate's own apps, commands and tests the runtime's further methods. They are no API.
+#[doc(hidden)]
 impl Deref for Cluster {
     type Target = AppCluster;
 

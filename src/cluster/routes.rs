@@ -73,7 +73,7 @@ impl Cluster {
     }
 
     /// Every route of a node, and a 404 problem for all other paths. With the feature `grpc`, also its gRPC services:
-    /// they need a server that accepts HTTP/2, such as [`quorate_http::serve`].
+    /// they need a server that accepts HTTP/2.
     pub fn node_router(&self, options: &quorate_http::Options) -> Router {
         let interface = self.interface(options);
         #[cfg(feature = "grpc")]
@@ -106,9 +106,9 @@ impl Cluster {
         own.clone().fallback_service(node.fallback_service(own))
     }
 
-    pub(crate) fn interface(&self, options: &quorate_http::Options) -> Interface {
+    fn interface(&self, options: &quorate_http::Options) -> Interface {
         let mounted = self.mounted();
-        let shown = mounted.config.shown(self.0.added_keys());
+        let shown = mounted.config.shown();
         let mut interface = Interface::new(self.0.clone(), options.clone()).config(shown);
         // A program may serve a further port with tokens of its own.
         let own = &mounted.config.http;

@@ -5,10 +5,14 @@
 //!   └ the node fails ─▶ Err
 //! ```
 
-use super::{Cluster, Phase};
-use crate::signals::{Signals, StopReason, survive_reload_signals};
+use super::Cluster;
+use crate::{
+    config::EXPOSED,
+    signals::{Signals, StopReason, survive_reload_signals},
+};
 use axum::Router;
-use std::{io, time::Duration};
+use quorate_runtime::cluster::Phase;
+use std::{io, net::SocketAddr, time::Duration};
 use tokio::{net::TcpListener, sync::oneshot, task::JoinError};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -27,6 +31,9 @@ pub enum ServeError {
         /// The error of the operating system.
         error: io::Error,
     },
+    /// Other machines can reach this address, and the configuration has neither `http.tokens` nor `http.open`.
+    #[error("{0} {EXPOSED}")]
+    Exposed(SocketAddr),
     /// The server cannot run.
     #[error("serving HTTP failed: {0}")]
     Http(#[from] io::Error),
@@ -67,6 +74,13 @@ impl Cluster {
     /// # Errors
     /// As [`Cluster::serve`].
     pub async fn serve_on(&self, listener: TcpListener, routes: Router) -> Result<(), ServeError> {
+        if let Ok(address) = listener.local_addr()
+            && !address.ip().to_canonical().is_loopback()
+            && self.mounted().config.http.is_closed()
+        {
+            self.shutdown().await;
+            return Err(ServeError::Exposed(address));
+        }
         let served = match survive_reload_signals().and_then(|()| Signals::listen()) {
             Ok(signals) => until_stopped(self, listener, self.router_around(routes), signals).await,
             Err(error) => Err(io::Error::other(error).into()),

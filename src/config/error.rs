@@ -8,6 +8,7 @@ pub(crate) const UNSET: &str = "unset";
 
 /// The reason why a configuration was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum Error {
     /// The configuration file cannot be read.
     #[error("cannot read {}: {reason}; check the path given with --config", path.display())]
@@ -93,7 +94,7 @@ impl fmt::Display for Setting {
         write!(f, "`{}`", self.key)?;
         match &self.value {
             Some(value) if secret::is_secret(&self.key) && value != UNSET => write!(f, " = {}", secret::REDACTED)?,
-            Some(value) => write!(f, " = {value}")?,
+            Some(value) => write!(f, " = {}", secret::without_credentials(value))?,
             None => {}
         }
         write!(f, " ({})", self.source)

@@ -3,10 +3,9 @@
 use super::{
     Config, Error, Problem, Source, Sources,
     error::Setting,
-    schema::{self, Kind, Schema},
+    schema::{Kind, Schema},
     secret, validate,
 };
-use quorate_runtime::__private::AddedKeys;
 use serde_json::{Map, Value};
 use std::{
     collections::BTreeMap,
@@ -18,6 +17,8 @@ use toml::de::{DeTable, DeValue};
 const ENV_PREFIX: &str = "QUORATE__";
 /// At the beginning of a path in a configuration file, this stands for the directory of that file.
 pub(crate) const CONFIG_DIR: &str = "{config_dir}/";
+/// Keys of earlier releases. Their error must not suggest a similar key.
+const REMOVED_KEYS: &[&str] = &["membership.load_period"];
 
 /// A value given on the command line.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -84,6 +85,11 @@ pub(crate) fn given_values(file: Option<&Path>, overrides: Vec<Override>) -> Res
         reader.text(&given.key, given.value, Source::Flag(given.flag));
     }
     if reader.problems.is_empty() { Ok(reader.values) } else { Err(Error::Invalid(reader.problems)) }
+}
+
+/// True for the text that a template writes if its own variables are unset.
+pub(crate) fn is_empty_value(text: &str) -> bool {
+    text.chars().all(|c| c.is_whitespace() || c == ',')
 }
 
 /// The number of shards of a new cluster with this many nodes, unless `cluster.shards` is set.
@@ -162,6 +168,9 @@ impl Reader {
             }
             Kind::Unknown => return self.unknown(key, source),
         };
+        if is_empty_value(&text) {
+            return self.empty(key, source);
+        }
         let as_text = Value::String(text.clone());
         let candidates = match (default, parse_toml(&text)) {
             (Value::Array(_), Some(list @ Value::Array(_))) => vec![list],
@@ -171,6 +180,14 @@ impl Reader {
             (_, None) => vec![as_text],
         };
         self.candidates(key, candidates, source);
+    }
+
+    /// An empty value counts as unset. If the key has a value already, nobody can tell whether it is meant to remove that.
+    fn empty(&mut self, key: &str, source: Source) {
+        if self.values.contains_key(key) {
+            let what = format!("is empty, but also has a value ({})", self.sources.of(key));
+            self.problem(key, None, source, what, "remove one of the two".into());
+        }
     }
 
     /// Takes the first of `values` that the key's type accepts.
@@ -208,6 +225,9 @@ impl Reader {
     }
 
     fn unknown(&mut self, key: &str, source: Source) {
+        if REMOVED_KEYS.contains(&key) {
+            return self.problem(key, None, source, "this release has no such key", "remove it".into());
+        }
         let fix = match (self.schema.nearest(key), &source) {
             (Some(near), Source::Env(_)) => {
                 format!("did you mean `{ENV_PREFIX}{}`?", near.to_uppercase().replace('.', "__"))
@@ -223,33 +243,29 @@ impl Reader {
         self.problems.push(Problem::new(vec![setting], what, fix));
     }
 
-    fn finish(mut self) -> Result<Loaded, Error> {
+    fn finish(self) -> Result<Loaded, Error> {
         if !self.problems.is_empty() {
             return Err(Error::Invalid(self.problems));
         }
         // Each value was accepted alone, and the types do not depend on each other.
-        let (mut config, added) = parse(self.values).map_err(|error| {
+        let mut config = parse(self.values).map_err(|error| {
             let setting = Setting { key: "configuration".into(), value: None, source: Source::Default };
             Error::Invalid(vec![Problem::new(vec![setting], error.to_string(), "correct the value it names")])
         })?;
         if self.sources.of("cluster.shards") == Source::Default {
             config.cluster.shards = default_shards(config.node.seeds.len());
         }
-        self.sources.added = added;
         validate::check(&config, &self.sources)?;
         Ok(Loaded { config, sources: self.sources })
     }
 }
 
-/// Gives each value to the struct that has its key.
-fn parse(values: BTreeMap<String, Value>) -> serde_json::Result<(Config, AddedKeys)> {
-    let added_keys = schema::leaves(&AddedKeys::default());
-    let mut released = Map::new();
-    let mut added = Map::new();
+fn parse(values: BTreeMap<String, Value>) -> serde_json::Result<Config> {
+    let mut tree = Map::new();
     for (key, value) in values {
-        insert(if added_keys.contains_key(&key) { &mut added } else { &mut released }, &key, value);
+        insert(&mut tree, &key, value);
     }
-    Ok((serde_json::from_value(released.into())?, serde_json::from_value(added.into())?))
+    serde_json::from_value(tree.into())
 }
 
 fn expand_paths(value: &mut Value, config_dir: &Path) {

@@ -14,13 +14,13 @@
 //!
 //! This module does not interpret options; the component that owns them does.
 
-pub(crate) mod error;
+mod error;
 mod load;
 #[cfg(feature = "http")]
 mod memory;
 #[cfg(feature = "program")]
 mod open_files;
-pub(crate) mod schema;
+mod schema;
 mod secret;
 mod show;
 mod source;
@@ -31,13 +31,20 @@ mod tests;
 
 pub use error::{Error, Problem};
 #[cfg(feature = "program")]
-pub(crate) use load::{CONFIG_DIR, default_shards, given_values};
+pub(crate) use load::{CONFIG_DIR, default_shards, given_values, is_empty_value};
 pub use load::{Loaded, Override};
 pub use quorate_runtime::config::{Cluster, Invalid, Node, Secret};
+#[cfg(all(feature = "program", feature = "otlp"))]
+pub(crate) use secret::without_credentials;
 pub use source::{Source, Sources};
 
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
+
+/// The refusal of an address that other machines reach, after that address.
+#[cfg(feature = "http")]
+pub(crate) const EXPOSED: &str = "serves the network, and the node has no access tokens; set `http.tokens`, or set \
+    `http.open = true` if everybody who reaches the port may read and change all data (docs/operate/security.md#without-tokens)";
 
 /// The configuration of one node.
 ///
@@ -107,14 +114,13 @@ impl Config {
     ///
     /// # Errors
     /// The file cannot be read or parsed, a key is unknown, a value has the wrong type, or values contradict each
-    /// other. The error contains all problems. A key without a field here, such as `node.owner_priority`, needs
-    /// [`Loaded::load`].
+    /// other. The error contains all problems.
     pub fn load(
         file: Option<&Path>,
         env: impl Iterator<Item = (String, String)>,
         overrides: impl IntoIterator<Item = Override>,
     ) -> Result<Self, Error> {
-        Loaded::load(file, env, overrides)?.into_config()
+        Ok(Loaded::load(file, env, overrides)?.config)
     }
 
     /// Checks the rules that types cannot express: ranges, and values that contradict each other.
@@ -123,5 +129,34 @@ impl Config {
     /// [`Error::Invalid`] with every problem found.
     pub fn validate(&self) -> Result<(), Error> {
         validate::check(self, &Sources::in_code(self))
+    }
+
+    /// Refuses a node that would give its data to the whole network by default.
+    #[cfg(feature = "http")]
+    pub(crate) fn check_exposure(&self) -> Result<(), String> {
+        if self.node.serves_others() && self.http.is_closed() {
+            return Err(format!("`node.http` = {:?} {EXPOSED}", self.node.http));
+        }
+        Ok(())
+    }
+
+    /// The sections of the runtime.
+    pub(crate) fn runtime(&self) -> quorate_runtime::Config {
+        quorate_runtime::Config {
+            node: self.node.clone(),
+            cluster: self.cluster.clone(),
+            transport: self.transport.clone(),
+            membership: self.membership.clone(),
+            storage: self.storage.clone(),
+            replication: self.replication.clone(),
+            shard: self.shard.clone(),
+        }
+    }
+
+    /// Combines a runtime configuration with defaults for the other sections.
+    #[cfg_attr(not(feature = "http"), expect(clippy::needless_update, reason = "features add the other fields"))]
+    pub(crate) fn of(runtime: quorate_runtime::Config) -> Self {
+        let quorate_runtime::Config { node, cluster, transport, membership, storage, replication, shard } = runtime;
+        Self { node, cluster, transport, membership, storage, replication, shard, ..Self::default() }
     }
 }

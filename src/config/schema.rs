@@ -1,24 +1,17 @@
 //! The known configuration keys. They are derived from the defaults, so there is no separate list to maintain.
 
 use super::Config;
-use quorate_runtime::__private::AddedKeys;
-use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Every key (`section.key`, `section.sub.key`) with its value. An empty table is one value.
-pub(crate) fn leaves(config: &impl Serialize) -> BTreeMap<String, Value> {
+pub(super) fn leaves(config: &Config) -> BTreeMap<String, Value> {
     let mut found = BTreeMap::new();
     // Options are plain data, so serializing them cannot fail. If it did, the tests would notice, because all keys
     // would be refused as unknown.
     let tree = serde_json::to_value(config).unwrap_or_default();
     collect(String::new(), &tree, &mut found);
     found
-}
-
-/// Like [`leaves`], for all settings of a node.
-pub(super) fn all_leaves(config: &Config, added: &AddedKeys) -> BTreeMap<String, Value> {
-    leaves(config).into_iter().chain(leaves(added)).collect()
 }
 
 fn collect(prefix: String, value: &Value, into: &mut BTreeMap<String, Value>) {
@@ -52,7 +45,7 @@ pub(super) enum Kind<'a> {
 impl Schema {
     pub fn new() -> Self {
         let defaults = Config::default();
-        let leaves = all_leaves(&defaults, &AddedKeys::default());
+        let leaves = leaves(&defaults);
         let tree = serde_json::to_value(&defaults).unwrap_or_default();
         let mut sections: Vec<String> = tree.as_object().into_iter().flatten().map(|(name, _)| name.clone()).collect();
         for key in leaves.keys() {

@@ -16,7 +16,19 @@ pub(super) fn shown(key: &str, value: Value) -> Value {
         Value::Array(items) => items.into_iter().map(|item| shown(key, item)).collect(),
         Value::Null => Value::Null,
         _ if is_secret(key) => REDACTED.into(),
+        Value::String(text) => without_credentials(&text).into(),
         value => value,
+    }
+}
+
+/// Redacts the user, the password and the query of a URL, which can each be a secret. Other texts stay as they are.
+pub(crate) fn without_credentials(text: &str) -> String {
+    let Some((scheme, rest)) = text.split_once("://") else { return text.to_owned() };
+    // People leave `/`, `?` and `@` in a password unescaped, so only the last `@` ends it.
+    let (user, rest) = rest.rsplit_once('@').map_or((String::new(), rest), |(_, rest)| (format!("{REDACTED}@"), rest));
+    match rest.split_once('?') {
+        Some((place, _)) => format!("{scheme}://{user}{place}?{REDACTED}"),
+        None => format!("{scheme}://{user}{rest}"),
     }
 }
 

@@ -7,10 +7,8 @@ impl Config {
     /// The configuration as TOML, with the source of each value. Secrets are redacted.
     #[must_use]
     pub fn show(&self, sources: &Sources) -> String {
-        let mut rows: Vec<Row> = schema::all_leaves(self, &sources.added)
-            .into_iter()
-            .map(|(key, value)| Row::new(&key, value, sources))
-            .collect();
+        let mut rows: Vec<Row> =
+            schema::leaves(self).into_iter().map(|(key, value)| Row::new(&key, value, sources)).collect();
         // TOML requires a section's own keys before the tables inside it.
         rows.sort_by(|a, b| (&a.section, &a.line).cmp(&(&b.section, &b.line)));
         let width = rows.iter().map(|row| row.line.len()).max().unwrap_or(0).min(LINE_WIDTH_MAX);
@@ -29,12 +27,9 @@ impl Config {
 
     /// The value of each key. Secrets are redacted.
     #[cfg(feature = "http")]
-    pub(crate) fn shown(&self, added: &quorate_runtime::__private::AddedKeys) -> Value {
+    pub(crate) fn shown(&self) -> Value {
         Value::Object(
-            schema::all_leaves(self, added)
-                .into_iter()
-                .map(|(key, value)| (key.clone(), secret::shown(&key, value)))
-                .collect(),
+            schema::leaves(self).into_iter().map(|(key, value)| (key.clone(), secret::shown(&key, value))).collect(),
         )
     }
 
@@ -45,7 +40,7 @@ impl Config {
             let (value, source) = (secret::shown(&key, value), sources.of(&key).to_string());
             (key, serde_json::json!({ "value": value, "source": source }))
         };
-        Value::Object(schema::all_leaves(self, &sources.added).into_iter().map(entry).collect())
+        Value::Object(schema::leaves(self).into_iter().map(entry).collect())
     }
 }
 

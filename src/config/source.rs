@@ -1,11 +1,11 @@
 //! The sources of configuration values.
 
 use super::Config;
-use quorate_runtime::__private::AddedKeys;
 use std::{collections::BTreeMap, fmt, path::PathBuf};
 
 /// The source of a value, in order of increasing precedence.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Source {
     /// The built-in value.
     Default,
@@ -40,8 +40,6 @@ impl fmt::Display for Source {
 #[derive(Debug, Clone, Default)]
 pub struct Sources {
     by_key: BTreeMap<String, Source>,
-    /// This is the only part of a loaded configuration that can get new fields.
-    pub(crate) added: AddedKeys,
 }
 
 impl Sources {
@@ -56,7 +54,7 @@ impl Sources {
     pub fn in_code(config: &Config) -> Self {
         let defaults = super::schema::leaves(&Config::default());
         let set = super::schema::leaves(config).into_iter().filter(|(key, value)| defaults.get(key) != Some(value));
-        Self { by_key: set.map(|(key, _)| (key, Source::Code)).collect(), ..Self::default() }
+        Self { by_key: set.map(|(key, _)| (key, Source::Code)).collect() }
     }
 
     pub(super) fn set(&mut self, key: &str, source: Source) {

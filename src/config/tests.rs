@@ -337,20 +337,93 @@ fn a_gateway_is_checked_as_a_whole_and_its_key_is_never_shown() {
 }
 
 #[test]
-fn owner_priority_is_never_ignored() {
-    let flag = |value| [Override::new("node.owner_priority", value, "--set")];
-    let loaded = Loaded::load(None, std::iter::empty(), flag("0")).expect("valid");
-    assert_eq!(loaded.owner_priority(), 0);
+fn owner_priority_is_a_whole_number() {
+    let loaded = load("[node]\nowner_priority = 0\n", &[], &[]).expect("valid");
+    assert_eq!(loaded.config.node.owner_priority, 0);
     assert!(loaded.config.show(&loaded.sources).contains("owner_priority = 0"));
-    for (value, words) in [("0", "`Loaded::load`"), ("-1", "not a whole number"), ("high", "not a whole number")] {
-        let error = Config::load(None, std::iter::empty(), flag(value)).expect_err("refused");
-        assert!(error.to_string().contains(words), "{error}");
+    for value in ["-1", "high"] {
+        let message = refusal("", &[], &[("node.owner_priority", value)]);
+        assert!(message.contains("not a whole number"), "{message}");
     }
 }
 
 #[test]
-fn added_key_hides_no_released_one() {
-    let released = schema::leaves(&Config::default());
-    let added = schema::leaves(&Sources::default().added);
-    assert!(!added.is_empty() && added.keys().all(|key| !released.contains_key(key)), "{added:?}");
+fn error_for_a_removed_key_says_to_remove_it() {
+    let in_file = refusal("[membership]\nload_period = \"5s\"\n", &[], &[]);
+    let in_environment = refusal("", &[("QUORATE__MEMBERSHIP__LOAD_PERIOD", "5s")], &[]);
+    for message in [in_file, in_environment] {
+        assert!(message.contains("`membership.load_period`") && message.ends_with("remove it"), "{message}");
+    }
+}
+
+/// The keys in the tables of the reference, with their sections.
+#[cfg(feature = "cli")]
+fn documented_keys() -> Vec<String> {
+    let mut keys = Vec::new();
+    let mut section = None;
+    for line in include_str!("../../docs/reference/configuration.md").lines() {
+        if let Some(heading) = line.strip_prefix("### `[") {
+            section = heading.strip_suffix("]`");
+        } else if let Some(section) = section
+            && let Some((name, _)) = line.strip_prefix("| `").and_then(|row| row.split_once('`'))
+        {
+            keys.push(format!("{section}.{name}"));
+        }
+    }
+    keys
+}
+
+#[cfg(feature = "cli")]
+#[test]
+fn from_file_and_env_takes_every_documented_key() {
+    let mut expected = Config::default();
+    expected.node.owner_priority = 0;
+    let values = schema::leaves(&expected);
+    let mut documented = documented_keys();
+    documented.sort();
+    assert_eq!(documented, values.keys().cloned().collect::<Vec<_>>());
+
+    // TOML cannot say "unset", so those keys are left out.
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("node.toml");
+    fs::write(&path, toml::to_string(&expected).expect("TOML")).expect("writing the file");
+    assert_eq!(schema::leaves(&Config::from_file_and_env(&path).expect("valid")), values);
+}
+
+#[test]
+fn an_empty_variable_or_flag_counts_as_unset() {
+    let defaults = schema::leaves(&load("", &[], &[]).expect("valid").config);
+    for key in defaults.keys() {
+        let variable = format!("QUORATE__{}", key.to_uppercase().replace('.', "__"));
+        for empty in ["", " ", ","] {
+            let loaded = load("", &[(&variable, empty)], &[(key, empty)]).expect("valid");
+            assert_eq!(schema::leaves(&loaded.config), defaults, "{key}");
+            assert_eq!(loaded.sources.of(key), Source::Default, "{key}");
+        }
+    }
+}
+
+#[test]
+fn an_empty_variable_cannot_remove_the_value_of_a_file() {
+    let file = "[http]\ntokens = [{ name = \"ops\", role = \"admin\", token = \"a-token-of-an-operator\" }]\n";
+    let message = refusal(file, &[("QUORATE__HTTP__TOKENS", "")], &[]);
+    assert!(message.starts_with("`http.tokens` (environment QUORATE__HTTP__TOKENS): is empty"), "{message}");
+    assert!(message.contains("node.toml:2"), "{message}");
+    let cleared = load(file, &[("QUORATE__HTTP__TOKENS", "[]")], &[]).expect("valid");
+    assert!(cleared.config.http.tokens.is_empty());
+}
+
+#[test]
+fn credentials_in_a_url_are_never_shown() {
+    for (url, shown) in [
+        ("https://ada:hunter2@collector.example:4318", "https://<redacted>@collector.example:4318"),
+        ("https://ada:hunter2/?@x@collector.example/v1", "https://<redacted>@collector.example/v1"),
+        ("https://collector.example/?key=hunter2", "https://collector.example/?<redacted>"),
+        ("http://collector.example:4318/", "http://collector.example:4318/"),
+    ] {
+        let Loaded { config, sources } = load("", &[("QUORATE__TELEMETRY__OTLP_ENDPOINT", url)], &[]).expect("valid");
+        assert_eq!(config.show_json(&sources)["telemetry.otlp_endpoint"]["value"], shown);
+        assert_eq!(config.shown()["telemetry.otlp_endpoint"], shown);
+        assert!(!config.show(&sources).contains("hunter2"));
+    }
 }

@@ -2,9 +2,10 @@
 
 use crate::harness::{Cluster, assert_one_line, free_ports, run};
 use quorate::{
-    cluster::backup::{BackupHeader, BackupId, BackupWriter, STATE_FORMAT, ShardHead},
+    cluster::backup::BackupHeader,
     entity::{ClusterId, ShardId},
 };
+use quorate_runtime::cluster::backup::{BackupId, BackupWriter, STATE_FORMAT, ShardHead};
 use std::{
     fs,
     net::{TcpListener, UdpSocket},
@@ -116,7 +117,7 @@ async fn a_cluster_that_is_not_there_is_exit_code_3() {
         &["members"],
         &["shards"],
         &["entity", "order", "ord_1"],
-        &["tasks"],
+        &["jobs"],
         &["sagas", "--status", "needs_attention"],
         &["dead-letters", "list"],
         &["dead-letters", "retry", "dl_0_1"],

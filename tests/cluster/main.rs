@@ -2,6 +2,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "a test joins its tasks, or ends them with its runtime")]
 
+mod bench;
 mod certs;
 mod cli;
 mod demo;

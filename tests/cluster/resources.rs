@@ -134,7 +134,7 @@ async fn place(node: &Node, key: &str) {
 /// Returns the node's response.
 async fn send_all_but_one_byte(mut stream: TcpStream) -> String {
     let head = format!(
-        "POST /v1/orders HTTP/1.1\r\nhost: x\r\nconnection: close\r\nidempotency-key: k\r\n\
+        "POST /v1/orders HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\nidempotency-key: k\r\n\
          content-type: application/json\r\ncontent-length: {BODY}\r\n\r\n"
     );
     let (mut reader, mut writer) = stream.split();

@@ -71,6 +71,15 @@ async fn a_configuration_with_tokens_shows_whose_they_are_and_not_what_they_are(
     assert!(!stderr(&refused).contains(ADMIN), "{}", stderr(&refused));
 }
 
+#[tokio::test]
+async fn a_node_without_tokens_does_not_serve_the_network() {
+    let node = ["node", "--seeds", "127.0.0.1:7101", "--http", "0.0.0.0:8080"];
+    for variables in [&[][..], &[("QUORATE__HTTP__TOKENS", ""), ("QUORATE__HTTP__OPEN", "")]] {
+        let refused = run_with(variables, &node).await;
+        assert_ends(&refused, 2, "error: `node.http` = \"0.0.0.0:8080\" serves the network");
+    }
+}
+
 #[track_caller]
 fn assert_ends(output: &Output, code: i32, said: &str) {
     assert_eq!(output.status.code(), Some(code), "{}", stderr(output));

@@ -152,6 +152,44 @@ async fn shop_that_is_restored_without_its_gateway_charges_cards_once_it_has_the
     assert_eq!(gateway.ledger().intents.len(), 1);
 }
 
+/// The test's server is the proxy. Nothing listens at the endpoint's own address.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restored_webhooks_fail_the_status_across_a_restart_and_a_move_and_then_go_through_the_proxy() {
+    const URL: &str = "http://127.0.0.1:9/hooks";
+    let (sender, mut requests) = tokio::sync::mpsc::unbounded_channel();
+    let proxy = axum::Router::new().fallback(async move |uri: axum::http::Uri| _ = sender.send(uri.to_string()));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let proxy_url = format!("http://{}", listener.local_addr().expect("an address"));
+    let serving = tokio::spawn(async { axum::serve(listener, proxy).await });
+
+    let two_shards = ["--set", "cluster.shards=2"];
+    let (old, new) = tokio::join!(Cluster::start_with(1, &two_shards), Cluster::start_with(1, &two_shards));
+    let endpoint = old.node(0).post("/v1/webhook_endpoints", &json!({"url": URL}), &[]).await.json();
+    let (id, node) = (endpoint["id"].as_str().expect("an id"), new.node(0));
+    let file = old.dir().join("monday.qb").display().to_string();
+    assert_eq!(command(old.node(0), &["backup", &file]).await.0, Some(0));
+    let advice = [id, URL, "quorate webhooks resume --all"];
+    let (code, said) = command(node, &["restore", &file]).await;
+    assert!(code == Some(0) && advice.iter().all(|text| said.contains(text)), "{said}");
+    assert!(node.post(&format!("/v1/webhook_endpoints/{id}/send"), &json!({}), &[]).await.is_success());
+
+    node.kill9();
+    node.start(&[], &[("HTTP_PROXY", proxy_url.as_ref()), ("NO_PROXY", "".as_ref())]);
+    until_status(node, 1, &advice).await;
+    let (code, said) = command(node, &["grow", "--shards", "4"]).await;
+    assert_eq!(code, Some(0), "{said}");
+    until_status(node, 1, &advice).await;
+    assert!(requests.is_empty());
+
+    assert_eq!(command(node, &["webhooks", "resume", "we_unknown"]).await.0, Some(1));
+    let (_, resumed) = command(node, &["webhooks", "resume", "--all", "--json"]).await;
+    assert_eq!(serde_json::from_str::<Value>(&resumed).expect("JSON")["data"][0]["id"], id);
+    assert_eq!(tokio::time::timeout(PATIENCE, requests.recv()).await, Ok(Some(URL.to_owned())));
+    until_status(node, 0, &[]).await;
+    assert_eq!(command(node, &["webhooks", "resume", id]).await.0, Some(0));
+    serving.abort();
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_lists_the_tokens_that_are_suspended() {
     const ADMIN: &str = "token-of-the-operator";

@@ -11,8 +11,8 @@ use crate::{
     harness::{BINARY, Cluster, Node, PATIENCE, free_ports, turn, wait_until},
     settings, shop,
 };
-use quorate::cluster::backup::STATE_FORMAT;
 use quorate_client::node::Client;
+use quorate_runtime::cluster::backup::STATE_FORMAT;
 use std::{
     collections::BTreeSet,
     fs,

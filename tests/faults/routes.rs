@@ -6,7 +6,7 @@
 
 use crate::harness::{Cluster, Node, PATIENCE, Response, shared_turn};
 use futures::StreamExt;
-use quorate::shop::openapi;
+use quorate_shop::openapi;
 use quorate_test_gateway::{Fault, Gateway, Request};
 use serde_json::Value;
 use std::{
@@ -128,6 +128,7 @@ const TABLE: &[Line] = &[
     ("DELETE /admin/v1/tokens/{name}/suspension", Of::Nothing, "", 404),
     ("POST /admin/v1/backup", Of::Nothing, "{}", 200),
     // The body is not a backup. `backup.rs` covers the success case.
+    ("DELETE /admin/v1/webhook_endpoints/{id}/suspension", Of::Endpoint, "", 200),
     ("POST /admin/v1/restore", Of::Nothing, "{}", 415),
     ("DELETE /admin/v1/restore/differences/{key}", Of::Nothing, "", 200),
     ("GET /admin/v1/entities/{type}/{id}", Of::Confirmed, "", 200),

@@ -5,9 +5,10 @@ use crate::entities::{Command as Count, Counter};
 use axum::{body::Body, http::Request};
 use quorate::{
     Cluster, Context, Decision, Entity,
-    cluster::{AskError, AskOptions, Consistency, Idempotency, Unavailable, Violation},
+    cluster::{AskError, AskOptions, Consistency, Idempotency, Unavailable},
 };
 use quorate_net::transport::memory::Network;
+use quorate_runtime::cluster::Violation;
 use serde_json::Value;
 use std::time::Duration;
 use tokio::time::Instant;

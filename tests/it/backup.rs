@@ -9,11 +9,12 @@ use quorate::{
     Builder, Cluster, Context, Decision, Effect, Entity,
     cluster::{
         AskError, AskOptions, Consistency, Idempotency, TaskError, Unavailable,
-        backup::{BackupHeader, BackupReader, BackupWriter, RestoreError, RestoredBackup, Section},
+        backup::{BackupHeader, BackupReader, RestoreError, RestoredBackup, Section},
     },
     entity::TaskOutcome,
 };
 use quorate_net::transport::memory::Network;
+use quorate_runtime::cluster::backup::BackupWriter;
 use serde::{Deserialize, Serialize};
 use std::{
     sync::{

@@ -14,11 +14,11 @@ use quorate::{
         AskError, AskOptions, Clock, ClockHand, Consistency, Idempotency, TaskContext, TaskError,
         backup::{BackupReader, RestoreError, RestoredBackup, Section},
     },
-    shop::{
-        self, Order, Payment, Stock, gateway,
-        order::{self, Status},
-        payment,
-    },
+    shop::{Order, Payment, Stock, gateway},
+};
+use quorate_shop::{
+    order::{self, Status},
+    payment,
 };
 use quorate_test_gateway::{API_KEY, Fault, Gateway, Request};
 use serde_json::{Value, json};
@@ -68,7 +68,7 @@ impl App {
         let builder = Cluster::in_memory(nodes).clock(clock).entity::<Guest>().task_handler("mail", mail);
         let options = json!({"kind": "http", "base_url": gateway.url, "api_key": API_KEY});
         let options: gateway::Options = serde_json::from_value(options).expect("options");
-        let builder = shop::register_configured(builder, &options, &Default::default()).expect("valid");
+        let builder = crate::with_shop(builder, &options);
         Self { cluster: builder.start().await.expect("starts"), gateway, hand, mails }
     }
 
@@ -110,7 +110,7 @@ impl App {
         let sold = statuses.values().filter(|status| **status == Status::Confirmed).count() as u64;
         for sku in ["cup", "mug", "pot"] {
             let adds_up =
-                |stock: &shop::stock::State| (stock.levels.on_hand, stock.levels.reserved) == (1000 - sold, 0);
+                |stock: &quorate_shop::stock::State| (stock.levels.on_hand, stock.levels.reserved) == (1000 - sold, 0);
             self.until::<Stock>(sku, step, adds_up).await;
         }
         assert_eq!(self.gateway.ledger().offences, [""; 0]);
@@ -168,6 +168,10 @@ async fn busy_backup_goes_on_and_charges_each_order_at_most_once() {
     let confirmed = statuses.into_iter().filter(|(_, status)| *status == Status::Confirmed);
     // One more order was confirmed before it was cancelled.
     let confirmed: BTreeSet<_> = confirmed.map(|(id, _)| id).chain(["ord_digit6".to_owned()]).collect();
+    assert!(announced.lock().is_empty(), "a suspended endpoint got {:?}", announced.lock());
+    for handler in app.cluster.suspended_handlers(Consistency::Linearizable).await {
+        app.cluster.resume_handler(&handler).await.expect("resumed");
+    }
     let began = Instant::now();
     while *announced.lock() != confirmed {
         assert!(began.elapsed() < PATIENCE, "webhooks for {:?}, not for {confirmed:?}", announced.lock());
@@ -240,10 +244,13 @@ async fn forgotten_operations_are_not_sent_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn backup_that_cannot_be_carried_over_changes_nothing() {
-    let with_guests = || shop::register(Cluster::in_memory(1)).entity::<Guest>();
+    let with_guests = || Cluster::in_memory(1).app(quorate::shop::Shop::new()).entity::<Guest>();
     let other_mail = async |_, _: (String, String, String)| Ok::<_, TaskError>(());
     let programs: [(Builder, &str); 3] = [
-        (shop::register(Cluster::in_memory(1)), "event 1 of guest/ada: this program has no entity type `guest`"),
+        (
+            Cluster::in_memory(1).app(quorate::shop::Shop::new()),
+            "event 1 of guest/ada: this program has no entity type `guest`",
+        ),
         (with_guests(), "this program has no task handler `mail`"),
         (with_guests().task_handler("mail", other_mail), "malformed task payload"),
     ];

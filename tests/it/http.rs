@@ -16,12 +16,14 @@ mod faults;
 mod feed;
 mod gateway;
 mod growth;
+mod guarded_webhooks;
 mod hold;
 mod idempotency;
 mod inventory;
 mod lists;
 mod members;
 mod mounted;
+mod no_gateway;
 mod operations;
 mod orders;
 mod overload;
@@ -78,7 +80,7 @@ struct Shop {
 
 impl Shop {
     async fn start(nodes: usize) -> Self {
-        Self::start_on(quorate::shop::register(Cluster::in_memory(nodes)), nodes).await
+        Self::start_on(Cluster::in_memory(nodes).app(quorate::shop::Shop::new()), nodes).await
     }
 
     /// Starts from a builder on which the shop is registered.
@@ -96,7 +98,7 @@ impl Shop {
 
     /// Starts with tasks and documents beside the shop.
     async fn start_with_work(builder: Builder, nodes: usize) -> Self {
-        Self::start_on(quorate::work::register(quorate::shop::register(builder)), nodes).await
+        Self::start_on(builder.app(quorate::shop::Shop::new()).app(quorate::work::Work::new()), nodes).await
     }
 
     fn send(&self, method: &str, path: &str) -> Send<'_> {
@@ -115,6 +117,15 @@ impl Shop {
     async fn stock(&self, sku: &str, on_hand: u64) {
         let put = self.send("PUT", &format!("/v1/inventory/{sku}")).json(&json!({"on_hand": on_hand})).await_answer();
         put.await.is(200);
+    }
+
+    /// Resumes the webhook endpoints after a restore.
+    async fn resume_webhooks(&self) {
+        let endpoints = self.get("/v1/webhook_endpoints").await_answer().await.is(200).body;
+        for endpoint in endpoints["data"].as_array().expect("a list") {
+            let path = format!("/admin/v1/webhook_endpoints/{}/suspension", endpoint["id"].as_str().expect("an id"));
+            assert_eq!(self.send("DELETE", &path).await_answer().await.is(200).body["suspended"], false);
+        }
     }
 
     /// Polls `path` until `done` holds. Panics with `reason` on timeout.

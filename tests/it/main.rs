@@ -32,3 +32,9 @@ fn logs() {
     // An error means that another test has already initialized logging.
     let _ = quorate_telemetry::init(&quiet, None);
 }
+
+/// Registers the shop, with this section `[gateway]`.
+fn with_shop(builder: quorate::Builder, gateway: &quorate::shop::gateway::Options) -> quorate::Builder {
+    let gateway = gateway.clone();
+    builder.configure(move |config| config.gateway = gateway.clone()).app(quorate::shop::Shop::new())
+}

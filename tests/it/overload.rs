@@ -5,7 +5,7 @@ use quorate::{
     Cluster, Context, Decision, Entity,
     cluster::{AskError, AskOptions, Consistency, Unavailable},
 };
-use quorate_net::transport::{PROTOCOLS, memory::Network};
+use quorate_net::transport::memory::Network;
 use serde::{Deserialize, Serialize};
 use std::{
     sync::atomic::{AtomicBool, Ordering},
@@ -91,30 +91,24 @@ async fn refused_commands_change_nothing_and_a_burst_is_served_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn owner_drops_a_command_whose_time_is_up_unless_the_caller_runs_the_last_release() {
-    for (protocol, expected) in [(*PROTOCOLS.end(), 1), (*PROTOCOLS.start(), 3)] {
-        let network = Network::new();
-        NODES.into_iter().for_each(|node| network.set_next_protocol(node, protocol));
-        let cluster = Cluster::in_memory_over(network, 3).entity::<Counter>().start().await.expect("it starts");
-        HAS_BLOCKED.store(false, Ordering::SeqCst);
-        MAY_GO_ON.store(false, Ordering::SeqCst);
-        let leave = async {
-            crate::support::harness::wait_until("it blocks", PATIENCE, || async { HAS_BLOCKED.load(Ordering::SeqCst) })
-                .await;
-            let nodes = [0, 1, 2].map(|index| cluster.on_node(index));
-            let left = join_all(nodes.iter().map(|node| ask(node, Command::Count, Duration::from_secs(1)))).await;
-            // The owner counts the time from the arrival of a command. This one lets that much more time pass.
-            let mut owner = &cluster;
-            for node in &nodes {
-                owner = if node.owns("one").await { node } else { owner };
-            }
-            let last = ask(owner, Command::Count, Duration::from_secs(1)).await;
-            MAY_GO_ON.store(true, Ordering::SeqCst);
-            assert!(left.iter().chain([&last]).all(Result::is_err));
-        };
-        let (blocked, ()) = tokio::join!(ask(&cluster, Command::Block, PATIENCE), leave);
-        blocked.expect("it goes on");
-        assert_eq!(ask(&cluster, Command::Count, PATIENCE).await.expect("it counts"), expected, "{protocol}");
-        cluster.shutdown().await;
-    }
+async fn owner_drops_a_command_whose_time_is_up() {
+    let cluster = Cluster::in_memory(3).entity::<Counter>().start().await.expect("it starts");
+    let leave = async {
+        crate::support::harness::wait_until("it blocks", PATIENCE, || async { HAS_BLOCKED.load(Ordering::SeqCst) })
+            .await;
+        let nodes = [0, 1, 2].map(|index| cluster.on_node(index));
+        let left = join_all(nodes.iter().map(|node| ask(node, Command::Count, Duration::from_secs(1)))).await;
+        // The owner counts the time from the arrival of a command. This one lets that much more time pass.
+        let mut owner = &cluster;
+        for node in &nodes {
+            owner = if node.owns("one").await { node } else { owner };
+        }
+        let last = ask(owner, Command::Count, Duration::from_secs(1)).await;
+        MAY_GO_ON.store(true, Ordering::SeqCst);
+        assert!(left.iter().chain([&last]).all(Result::is_err));
+    };
+    let (blocked, ()) = tokio::join!(ask(&cluster, Command::Block, PATIENCE), leave);
+    blocked.expect("it goes on");
+    assert_eq!(ask(&cluster, Command::Count, PATIENCE).await.expect("it counts"), 1);
+    cluster.shutdown().await;
 }

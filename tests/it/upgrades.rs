@@ -1,55 +1,80 @@
 //! Clusters in which some nodes speak the protocol of the last release.
 
 use crate::support::harness::{PATIENCE, wait_until};
-use quorate::{Cluster, Config, cluster::Environment};
+use axum::{body::Body, http};
+use quorate::{
+    Cluster, Config,
+    cluster::{Hosted, Hosting, Unavailable},
+};
 use quorate_http::problem::{Code, Problem};
 use quorate_net::transport::{PROTOCOLS, memory::Network};
 use quorate_runtime::__private::Feature;
+use quorate_runtime::cluster::Environment;
+use quorate_shop::webhooks::{ALL, Endpoints};
 use quorate_storage::{MemoryStorage, Storage};
+use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
+use tower::ServiceExt as _;
 
 const OLD: u16 = *PROTOCOLS.start();
 const NEW: u16 = *PROTOCOLS.end();
 const SEEDS: [&str; 3] = ["n1", "n2", "n3"];
 /// The time for which a test watches that something does not happen. A node acts within two ticks of a second.
 const WATCH: Duration = Duration::from_secs(3);
+const HOUR: Duration = Duration::from_secs(3600);
 
 /// Uses a feature as its callers do, and returns `true` if that has had its effect. Each new feature needs an arm.
-async fn takes_effect(feature: Feature, node: &Node) -> bool {
+/// `last` is the node that is upgraded last. Another node owns the shard.
+async fn takes_effect(feature: Feature, last: &Node) -> bool {
     match feature {
-        Feature::StoredProtocol => node.accepts_from(NEW),
-        Feature::RetentionProgress
-        | Feature::RestoreBesideFeed
-        | Feature::SuspendedTokens
-        | Feature::RestoredSettings
-        | Feature::BackupOutcomes
-        | Feature::Accounts
-        | Feature::WorkLists
-        | Feature::QueuedBaskets => node.cluster.supports(feature),
+        Feature::ActorFailed => match last.cluster.actor::<Broken>("a").timeout(PATIENCE).ask(()).await {
+            Err(Unavailable::ActorFailed { .. }) => true,
+            Err(Unavailable::OutcomeUnknown { .. }) => false,
+            other => panic!("the actor fails on each request, but this one gets {other:?}"),
+        },
+        Feature::GuardedWebhooks => new_endpoint_is_guarded(last).await,
     }
 }
 
-async fn until_it_works(feature: Feature, node: &Node) {
-    wait_until(&format!("{feature:?} works"), PATIENCE, || takes_effect(feature, node)).await;
+/// Registers a webhook endpoint that gets no event, and deletes it again. A cancelled call may leave one behind.
+async fn new_endpoint_is_guarded(node: &Node) -> bool {
+    let router = crate::http::router(node.cluster.clone());
+    let send = async |request: http::request::Builder, body: &'static str| {
+        let request = request.header("content-type", "application/json").body(Body::from(body)).expect("a request");
+        assert!(router.clone().oneshot(request).await.expect("a response").status().is_success());
+    };
+    send(http::Request::post("/v1/webhook_endpoints"), r#"{"url": "http://127.0.0.1:9/", "disabled": true}"#).await;
+    let state = node.cluster.entity::<Endpoints>(ALL).state(Default::default()).await.expect("the endpoints").state;
+    send(
+        http::Request::delete(format!("/v1/webhook_endpoints/{}", state.endpoints.last().expect("the new one").id)),
+        "{}",
+    )
+    .await;
+    !state.guarded.is_empty()
+}
+
+async fn until_it_works(feature: Feature, last: &Node) {
+    wait_until(&format!("{feature:?} works"), PATIENCE, || takes_effect(feature, last)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_feature_waits_for_the_last_node() {
     let [first, _second, last] = start([NEW, NEW, OLD]).await;
+    first.cluster.take_shards(HOUR).await.unwrap();
     for &feature in Feature::ALL {
         assert_eq!(feature.since(), NEW, "every member has {feature:?}, so delete its gate");
         assert!(
-            timeout(WATCH, until_it_works(feature, &first)).await.is_err(),
+            timeout(WATCH, until_it_works(feature, &last)).await.is_err(),
             "{feature:?} is used beside an old node"
         );
         let refusal = Problem::from(first.cluster.require(feature).unwrap_err());
         assert!(refusal.code == Code::Upgrading && refusal.detail.ends_with(": n3"), "{refusal:?}");
     }
-    let _last = last.restart(NEW).await;
+    let last = last.restart(NEW).await;
     for &feature in Feature::ALL {
-        until_it_works(feature, &first).await;
-        first.cluster.require(feature).unwrap();
+        until_it_works(feature, &last).await;
+        wait_until("all members have it", PATIENCE, || async { first.cluster.require(feature).is_ok() }).await;
     }
 }
 
@@ -76,6 +101,42 @@ async fn old_node_can_join_only_until_the_upgrade_has_ended() {
     }
 }
 
+/// A hosted actor that fails on each request.
+struct Broken;
+
+struct Request(RpcReplyPort<()>);
+
+impl ractor::Message for Request {}
+
+impl Hosted for Broken {
+    const NAME: &'static str = "broken";
+    type Request = ();
+    type Reply = ();
+
+    fn message((): (), reply: RpcReplyPort<()>) -> Request {
+        Request(reply)
+    }
+}
+
+impl Actor for Broken {
+    type Msg = Request;
+    type State = ();
+    type Arguments = ();
+
+    async fn pre_start(&self, _: ActorRef<Request>, (): ()) -> Result<(), ActorProcessingErr> {
+        Ok(())
+    }
+
+    async fn handle(
+        &self,
+        _: ActorRef<Request>,
+        Request(_reply): Request,
+        (): &mut (),
+    ) -> Result<(), ActorProcessingErr> {
+        Err("out of order".into())
+    }
+}
+
 struct Node {
     name: &'static str,
     network: Network,
@@ -95,7 +156,8 @@ impl Node {
         config.cluster.shards = 1;
         network.set_next_protocol(name, protocol);
         let environment = Environment { storage: storage.clone(), network: network.clone(), gossip: None };
-        let cluster = Cluster::simulated(config, environment).start().await.expect("the node starts");
+        let builder = Cluster::simulated(config, environment).actor(Hosting::on_demand(), |_| (Broken, ()));
+        let cluster = builder.app(quorate::shop::Shop::new()).start().await.expect("the node starts");
         Self { name, network, storage, cluster }
     }
 

@@ -12,7 +12,7 @@ use crate::{
     browser::Browser,
     harness::{Cluster, Node, free_ports, turn},
 };
-use quorate::shop::order::number;
+use quorate_shop::order::number;
 use serde_json::json;
 
 /// Places an order of two mugs, and waits until it is paid.

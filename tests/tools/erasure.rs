@@ -45,7 +45,7 @@ impl Embedded {
             let started = builder.start().await.expect("a node");
             let listener = TcpListener::bind(node.http()).await.expect("a port");
             let router = started.node_router(&options);
-            tokio::spawn(async move { quorate::http::serve(listener, router, &options, std::future::pending()).await });
+            tokio::spawn(async move { quorate_http::serve(listener, router, &options, std::future::pending()).await });
             nodes.push(started);
         }
         for node in &nodes {
@@ -62,7 +62,7 @@ impl Embedded {
     async fn pass_until_purged(&self, erasure: &Value) {
         let [by_ms, done_ms] = ["gone_from_disks_by", "done_at"].map(|field| {
             let time = erasure[field].as_str().unwrap_or_else(|| panic!("{erasure}"));
-            quorate::http::time::parse_rfc3339(time).expect("a time")
+            quorate_http::time::parse_rfc3339(time).expect("a time")
         });
         for node in self.plan.nodes() {
             let has_checkpoint = || async {
@@ -178,6 +178,17 @@ async fn erased_address_is_in_no_file_not_in_postgresql_and_in_no_restored_clust
     let wrong = text(&dir.path().join("elsewhere"));
     assert_one_line(&run(&["restore", &file, "--erasures", &wrong, "--url", &node.url]).await, 2, &[&wrong]);
     assert_eq!(succeed(&["restore", &file, "--erasures", &store], node).await["erasures"], 1);
+    assert_only_alice_is_erased(node, &orders).await;
+    restored.stop().await;
+
+    // A cluster with the same store finds the record by itself.
+    let restored = Embedded::start(1, |_, config| config.backup.to = Some(store.clone())).await;
+    let node = restored.node();
+    let damaged = dir.path().join("store/erasures/damaged.json");
+    fs::write(&damaged, "{").expect("written");
+    assert_one_line(&run(&["restore", &file, "--url", &node.url]).await, 1, &["damaged.json", "nothing was sent"]);
+    fs::remove_file(damaged).expect("removed");
+    assert_eq!(succeed(&["restore", &file], node).await["erasures"], 1);
     assert_only_alice_is_erased(node, &orders).await;
     restored.stop().await;
 }

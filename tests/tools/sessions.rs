@@ -21,7 +21,7 @@ async fn the_sessions_about_the_shop_are_true() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_route_answers_curl_with_a_described_status() {
-    let description: Value = serde_json::from_str(quorate::shop::openapi::whole()).expect("JSON");
+    let description: Value = serde_json::from_str(quorate_shop::openapi::whole()).expect("JSON");
     let mut steps = Vec::new();
     for (path, operations) in description["paths"].as_object().expect("paths") {
         for (method, operation) in operations.as_object().expect("methods") {
@@ -46,17 +46,17 @@ fn bare_request(method: &str, path: &str, operation: &Value) -> Step {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_session_about_tasks_in_the_documentation_is_true() {
-    run(quorate::work::register(Cluster::in_memory(1)), &documented::whole("docs/reference/tasks.md")).await;
+    run(Cluster::in_memory(1).app(quorate::work::Work::new()), &documented::whole("docs/reference/tasks.md")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_session_about_documents_in_the_documentation_is_true() {
-    run(quorate::work::register(Cluster::in_memory(1)), &documented::whole("docs/reference/documents.md")).await;
+    run(Cluster::in_memory(1).app(quorate::work::Work::new()), &documented::whole("docs/reference/documents.md")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_session_about_runs_in_the_documentation_is_true() {
-    run(quorate::work::register(Cluster::in_memory(1)), &documented::whole("docs/reference/runs.md")).await;
+    run(Cluster::in_memory(1).app(quorate::work::Work::new()), &documented::whole("docs/reference/runs.md")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -73,16 +73,14 @@ async fn the_session_about_growing_in_the_documentation_is_true() {
 async fn run(node: Builder, steps: &[Step]) {
     CURL.require();
     JQ.require();
-    let cluster = quorate::shop::register(node).start().await.expect("a cluster in memory starts");
+    let cluster = node.app(quorate::shop::Shop::new()).start().await.expect("a cluster in memory starts");
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address").to_string();
     let options = quorate::http::Options::default();
     let router = cluster.clone().node_router(&options);
     let (stop, stopped) = oneshot::channel::<()>();
     let serving =
-        tokio::spawn(
-            async move { quorate::http::serve(listener, router, &options, async { _ = stopped.await }).await },
-        );
+        tokio::spawn(async move { quorate_http::serve(listener, router, &options, async { _ = stopped.await }).await });
 
     let dir = tempfile::tempdir().expect("a temporary directory");
     let script: String = steps.iter().map(|(script, _)| format!("{script}\necho '{SEPARATOR}'\n")).collect();

@@ -4,7 +4,7 @@ use crate::{
     browser::Browser,
     harness::{Cluster, Node, PATIENCE, turn, wait_until},
 };
-use quorate::shop::order::number;
+use quorate_shop::order::number;
 use quorate_test_gateway::{Gateway, Ledger, by_card};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

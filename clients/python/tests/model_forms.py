@@ -1,6 +1,7 @@
-"""Models in many shapes. As a script, it prints the JSON that the client of any release gives them."""
+"""Models in many shapes. As a script, it prints the JSON that the client of any release gives them for some uses."""
 
 import json
+import sys
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any, Literal
@@ -46,6 +47,12 @@ def examples(extra: Any) -> Iterator[tuple[str, Any, Any]]:
         width: int
         height: int = 0
 
+    class SizeWithId(Size):
+        id: UUID
+
+    class LineWithId(Line):
+        id: UUID = pydantic.Field(default_factory=uuid4)
+
     @dataclass
     class Draft:
         event: Event
@@ -63,6 +70,9 @@ def examples(extra: Any) -> Iterator[tuple[str, Any, Any]]:
     yield "discriminator", Home, Home(pet=Dog())
     yield "union of lists", list[Cat] | list[Event], [event]
     yield "union with a required field", Size | Line, Line(width=1)
+    # Only a form without `$unset` tells the members of these unions apart.
+    yield "inexact root", dict[str, Any] | events, events([event])
+    yield "inexact random default", SizeWithId | LineWithId, LineWithId.model_construct({"width"}, width=1, id=event.id)
     for value in (Cat(), Dog(), Dog(age=1), Change(), change, event):
         yield f"union with {value!r}", Cat | Dog | Change | Event, value
 
@@ -79,7 +89,9 @@ class Case:
             pass
 
         self.value = value
-        self.task = app.task(name=uuid4().hex)(echo).parameters
+        # The hash includes the name, so each case has its own app.
+        self.child = Quorate(app.nodes).task(name="echo")(echo)
+        self.task = self.child.parameters
         self.workflow = app.workflow(name=uuid4().hex)(flow).parameters
         self.actor = app.actor(name=uuid4().hex)(Holder).ref("a")._definition
 
@@ -89,6 +101,7 @@ class Case:
             "input": lambda: self.workflow.dump([self.value], {}),
             "result": lambda: self.task.dump_result(self.value),
             "state": lambda: self.actor.codec.dump(self.value),
+            "hash": self.hash,
         }
         return text_of(writers[use])
 
@@ -102,8 +115,13 @@ class Case:
         }
         return readers[use]()
 
-    def write_as(self, use: Any) -> str | None:
-        return text_of(lambda: self.task.with_use(use).dump([self.value], {}))
+    def hash(self) -> str:
+        """The hash that a journal has for a child with this value."""
+        # Early releases lack these modules.
+        from quorate_client.durable.call_options import NO_OPTIONS
+        from quorate_client.durable.targets import op_for
+
+        return op_for(self.child, [self.value], {}, NO_OPTIONS).hash
 
 
 def text_of(write: Callable[[], Any]) -> str | None:
@@ -124,4 +142,4 @@ def cases() -> dict[str, Case]:
 
 
 if __name__ == "__main__":
-    print(json.dumps([[name, use, case.write(use)] for name, case in cases().items() for use in USES]))
+    print(json.dumps([[name, use, case.write(use)] for name, case in cases().items() for use in sys.argv[1:]]))

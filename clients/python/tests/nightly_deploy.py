@@ -1,21 +1,14 @@
 """Workers of the last release and of this checkout share a queue. It needs git's history, so `test-nightly` runs it."""
 
-import subprocess
-
 import work
-from conftest import HERE, descendants, wait_until
-
-RELEASE = "5c24d06"
-SOURCES = "clients/python/src"
+from conftest import wait_until
+from releases import LAST, sources_of
 
 
-def test_old_and_new_workers_share_a_queue(lab, tmp_path, monkeypatch):
-    archive = subprocess.check_output(["git", "archive", RELEASE, SOURCES], cwd=HERE.parents[2])
-    subprocess.run(["tar", "-xC", tmp_path], input=archive, check=True)
+def test_old_and_new_workers_share_a_queue(lab, tmp_path_factory, monkeypatch):
     new = lab.worker("--concurrency=1", "--name=new", module="work")
-    monkeypatch.setenv("PYTHONPATH", str(tmp_path / SOURCES))
+    monkeypatch.setenv("PYTHONPATH", sources_of(LAST, tmp_path_factory))
     old = lab.worker("--concurrency=1", "--name=old", module="work")
-    assert descendants(old.process.pid) == [], "the release has no child processes"
     sent = []
 
     def both_have_worked():

@@ -12,6 +12,7 @@ PRESENT = "present"
 _LINES = (ROOT / "tests/releases/releases.txt").read_text().splitlines()
 COMMITS = [line.split()[1] for line in _LINES if line.strip() and not line.startswith("#")]
 """Oldest first."""
+LAST = COMMITS[-1]
 WITH_MODELS = COMMITS[COMMITS.index("1fec3ed8") :]
 """The releases whose clients convert the models of pydantic."""
 

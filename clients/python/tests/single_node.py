@@ -71,8 +71,8 @@ class Method:
         self._request, response = GetMessageClass(found.input_type), GetMessageClass(found.output_type)
         self._send = channel.unary_unary(f"/quorate.v1.{name}", self._request.SerializeToString, response.FromString)
 
-    def __call__(self, metadata: Any = (), **fields: Any) -> Any:
+    def __call__(self, metadata: Any = (), /, **fields: Any) -> Any:
         return self.future(metadata, **fields).result()
 
-    def future(self, metadata: Any = (), **fields: Any) -> grpc.Future:
+    def future(self, metadata: Any = (), /, **fields: Any) -> grpc.Future:
         return self._send.future(self._request(**fields), metadata=metadata, timeout=30)

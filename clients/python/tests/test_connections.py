@@ -12,8 +12,9 @@ import warnings
 import httpx
 import pytest
 
-from quorate_client import InvalidRequestError, Quorate, direct
+from quorate_client import InvalidRequestError, Quorate
 from quorate_client.tasks.result import CONNECTED_MAX
+from quorate_client.transport import direct
 from quorate_client.transport.wire import read_response, request_bytes
 
 

@@ -8,7 +8,8 @@ import pytest
 from typing_extensions import get_type_hints
 
 from conftest import wait_until
-from quorate_client import InvalidRequestError, NotFoundError, Quorate, erasures
+from quorate_client import InvalidRequestError, NotFoundError, Quorate
+from quorate_client.api import erasures
 from quorate_client.testing.node import node_in_memory
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 import shutil
 import subprocess
 from collections.abc import Iterator
@@ -81,6 +82,24 @@ def test_a_write_without_a_key_is_neither_repeated_nor_called_refused_when_its_n
     # A second attempt would find no node and end in 503. REFUSED_STREAM would make clients repeat the call.
     assert isinstance(error, grpc.RpcError)
     assert (error.code(), "status: 502" in error.details()) == (grpc.StatusCode.UNAVAILABLE, True), error
+
+
+def test_a_call_with_a_key_has_an_unknown_outcome_if_its_node_dies_and_the_next_refuses_it(tmp_path: Path) -> None:
+    (tmp_path / "other").mkdir()
+    (tmp_path / "token").write_text("0123456789abcdef" * 4)
+    # With one thread, HAProxy passes calls on in the order of their arrival.
+    config = SHIPPED.replace("\nglobal\n", "\nglobal\n    nbthread 1\n")
+    with node(tmp_path) as behind, node(tmp_path / "other", f"http.tokens=tool:read:{tmp_path}/token") as guarded:
+        config = re.sub(r'"\$\{N[23]-.*?"', guarded.address, config).replace("balance leastconn", "balance first")
+        with haproxy(tmp_path, behind, config) as address, grpc.insecure_channel(address) as channel:
+            lease = Method(channel, "TaskService/LeaseTasks").future(KEY, queue="idle", wait={"seconds": 60})
+            # After this answer, the node has the lease request, too.
+            Method(channel, "TaskService/EnqueueTask")(queue="mail", payload="1")
+            behind.process.kill()
+            error = lease.exception()
+    assert isinstance(error, grpc.RpcError)
+    assert error.code() == grpc.StatusCode.DEADLINE_EXCEEDED
+    assert dict(error.trailing_metadata())["x-error-code"] == "outcome-unknown"
 
 
 def test_a_watch_of_the_health_outlasts_the_timeouts(tmp_path: Path) -> None:

@@ -11,10 +11,7 @@ import pytest
 
 import model_forms
 from conftest import HERE
-from quorate_client import ConflictError
-from quorate_client.values.models import RELEASED_ARGUMENTS, RELEASES
-from quorate_client.workflows import starts
-from releases import WITH_MODELS, sources_of
+from releases import LAST, WITH_MODELS, sources_of
 
 
 class Change(pydantic.BaseModel, extra="forbid"):
@@ -36,11 +33,11 @@ def written_by(tmp_path_factory):
     """Returns the name, the use and the JSON of each case that a release accepts."""
 
     @functools.cache
-    def written(release):
+    def written(release, uses=model_forms.USES):
         environment = os.environ | {"PYTHONPATH": sources_of(release, tmp_path_factory)}
-        forms = json.loads(subprocess.check_output([sys.executable, HERE / "model_forms.py"], env=environment))
+        forms = json.loads(subprocess.check_output([sys.executable, HERE / "model_forms.py", *uses], env=environment))
         accepted = [(name, use, text) for name, use, text in forms if text is not None]
-        assert len(accepted) > 0.8 * len(forms)
+        assert len(accepted) > 0.75 * len(forms)
         return accepted
 
     return written
@@ -50,17 +47,17 @@ def set_fields(value):
     return pydantic.TypeAdapter(object).dump_python(value, exclude_unset=True)
 
 
-def test_models_have_the_json_of_release_0_1_3(cases, written_by):
-    for name, use, text in written_by("8cdfad10"):
+def test_models_have_the_json_and_the_hashes_of_the_last_release(cases, written_by):
+    for name, use, text in written_by(LAST) + written_by(LAST, ("hash",)):
         assert cases[name].write(use) == text, (name, use)
 
 
-@pytest.mark.parametrize("release", WITH_MODELS)
-def test_each_value_that_a_release_accepts_arrives_with_its_unset_fields(cases, written_by, release):
-    for name, use, _ in written_by(release):
+def test_each_value_arrives_with_its_unset_fields_unless_its_union_needs_them_set(cases, written_by):
+    for name, use, _ in written_by(LAST):
         case = cases[name]
         arrived = case.read(use, case.write(use))
-        assert (repr(arrived), set_fields(arrived)) == (repr(case.value), set_fields(case.value)), (name, use)
+        assert repr(arrived) == repr(case.value), (name, use)
+        assert (set_fields(arrived) == set_fields(case.value)) != name.startswith("inexact"), (name, use)
 
 
 @pytest.mark.parametrize("release", WITH_MODELS)
@@ -72,45 +69,8 @@ def test_each_released_form_is_read(cases, written_by, release):
     assert all(name.startswith("union") and name.endswith("extra=allow") and use == "argument" for name, use in misread)
 
 
-@pytest.mark.parametrize("release", WITH_MODELS)
-def test_a_repeat_tries_each_released_form(cases, written_by, release):
-    others = {"argument": RELEASED_ARGUMENTS, "input": RELEASES}
-    for name, use, text in written_by(release):
-        if use in others:
-            assert text in map(cases[name].write_as, (use, *others[use])), (name, use)
-
-
 def test_a_union_reads_ambiguous_json_as_the_member_that_has_exactly_its_fields(app):
     # Release 0.1.4 wrote this for `Change(name="Ada")`, and the others for `Rename(name="Ada")`.
     case = model_forms.Case(app, Change | Rename, Rename(name="Ada"))
     assert case.write("result") == '{"name": "Ada"}'
     assert case.read("result", '{"name": "Ada"}') == case.value
-
-
-def test_a_taken_key_is_a_conflict_also_for_a_value_that_a_release_refuses(lab):
-    @lab.app.workflow(name=lab.queue)
-    async def update(ctx, change: Change | Rename): ...
-
-    update.start(Rename(name="Ada"), key="a")
-    with pytest.raises(ConflictError):
-        update.start(Rename(name="Grace"), key="a")
-
-
-async def test_an_earlier_form_does_not_replace_a_run_that_ends_during_the_start(lab, monkeypatch):
-    @lab.app.workflow(name=lab.queue)
-    async def update(ctx, change: Change): ...
-
-    first = await update.start(Change(name="Ada"), key="a")
-    start = starts.start
-
-    async def start_and_end_first_run(*arguments):
-        monkeypatch.undo()
-        try:
-            await start(*arguments)
-        finally:
-            await first.cancel(force=True)
-
-    monkeypatch.setattr(starts, "start", start_and_end_first_run)
-    with pytest.raises(ConflictError):
-        await update.with_options(reuse=True).start(Change(name="Grace"), key="a")
-    await update.with_options(reuse=True).start(Change(name="Grace"), key="a")

@@ -1,4 +1,4 @@
-"""Callers and workers of the last two releases and of this checkout work together. It needs git's history."""
+"""Callers and workers of the last release and of this checkout work together. It needs git's history."""
 
 import collections
 import contextlib
@@ -13,10 +13,9 @@ import pytest
 from conftest import HERE
 from quorate_client import ConflictError
 from quorate_client.testing.node import node_in_memory
-from releases import COMMITS, PRESENT, WITH_MODELS, sources_of
+from releases import LAST, PRESENT, WITH_MODELS, sources_of
 
-OLDER, LAST = COMMITS[-2:]
-ALL = OLDER, LAST, PRESENT
+ALL = LAST, PRESENT
 MODELS = "Plan", "Strict", "Tagged"
 KEYED = "task", "batch", "workflow", "actor"
 
@@ -43,37 +42,25 @@ def failures(tmp_path_factory):
 
 @pytest.mark.parametrize("caller", ALL)
 def test_each_worker_returns_the_model_to_each_caller(failures, caller):
-    # Two releases cannot be changed, so only their calls to and from this checkout matter.
     workers = ALL if caller == PRESENT else [PRESENT]
     calls = list(itertools.product(workers, MODELS, ("result", *KEYED), [caller]))
     assert failures(caller, calls) == {}
 
 
-@pytest.mark.parametrize("first", WITH_MODELS)
-def test_this_client_repeats_the_call_of_a_release(failures, first):
+@pytest.mark.parametrize(("first", "second"), [(LAST, PRESENT), (PRESENT, LAST)])
+def test_a_client_repeats_the_call_of_the_other_one(failures, first, second):
     calls = list(itertools.product([PRESENT], MODELS, KEYED, [f"begun-by-{first}"]))
     assert failures(first, calls) == {}
-    assert failures(PRESENT, calls) == {}
-
-
-def test_the_last_two_releases_repeat_the_call_of_this_client(failures):
-    calls = list(itertools.product([PRESENT], MODELS, KEYED, ["begun-here"]))
-    for caller in (PRESENT, LAST, OLDER):
-        assert failures(caller, calls) == {}, caller
+    assert failures(second, calls) == {}
 
 
 @pytest.mark.parametrize("release", WITH_MODELS)
 def test_this_client_continues_the_run_and_the_actor_of_a_release(release, tmp_path_factory):
+    """The journals and the states of all releases stay readable."""
     with node_in_memory() as url:
         for client, part in [(release, "begin"), (PRESENT, "finish")]:
             environment = os.environ | {"QUORATE_URL": url, "PYTHONPATH": sources_of(client, tmp_path_factory)}
             subprocess.run([sys.executable, "partial_updates.py", part], cwd=HERE, env=environment, check=True)
-
-
-def test_each_release_repeats_the_start_of_each_other_one(failures):
-    for index, caller in enumerate((*ALL, *ALL[:2])):
-        calls = [(PRESENT, "Plan", "workflow", f"started-by-{first}") for first in ALL[: index + 1]]
-        assert failures(caller, calls) == {}
 
 
 def test_a_start_with_its_own_unset_member_is_another_start(lab):

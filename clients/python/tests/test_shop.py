@@ -94,6 +94,25 @@ async def test_an_invoice_is_credited_and_corrected_and_leaves_the_work_lists(ap
     assert [await listed(payment_status="due"), await listed(to_ship=True), await listed(to_ship=False)] == [1, 0, 1]
 
 
+def test_an_order_that_needs_attention_is_cancelled_and_resolved_without_an_event_loop(app):
+    orders = app.sync.orders
+    items = [{"sku": "course", "quantity": 2, "unit_price": 1000, "stocked": False}]
+    order = orders.place(customer_id="fay", currency="USD", payment="external", items=items, wait=30)
+    orders.record_payment(order["id"], amount=USD_20)
+    assert orders.cancel(order["id"], items=[{"sku": "course", "quantity": 1}], wait=30)["status"] == "needs_attention"
+    with pytest.raises(ConflictError, match="resolve"):
+        orders.cancel(order["id"])
+    assert orders.cancel(order["id"], strict=True, wait=30)["amount_owed"] == USD_20
+    order = orders.resolve(order["id"], "refunded_outside", wait=30)
+    assert (order["status"], order["refunded"]) == ("cancelled", USD_20)
+
+
+@pytest.mark.parametrize("resource", ["orders", "payments", "inventory"])
+def test_each_call_also_exists_without_an_event_loop(app, resource):
+    calls = {name for name in dir(getattr(app, resource)) if not name.startswith("_")}
+    assert set(vars(getattr(app.sync, resource))) == calls
+
+
 async def test_orders_have_what_is_on_an_invoice(app):
     await app.inventory.put("bowl", on_hand=10)
     order = await app.orders.place(

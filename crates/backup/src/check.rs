@@ -29,7 +29,7 @@ impl Check {
             match section {
                 Section::Header(header) => self.header = Some(header),
                 Section::End { sum, .. } => self.pairs += sum.pairs,
-                Section::Chunk { .. } | Section::Trailer => {}
+                _ => {}
             }
         }
         Ok(())

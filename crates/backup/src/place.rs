@@ -26,6 +26,9 @@ pub enum Place {
 impl Place {
     /// `s3://BUCKET/PREFIX`, with credentials and endpoint from the standard `AWS_…` variables, or a directory.
     pub fn open(name: &str) -> Result<Self, String> {
+        if name.trim().is_empty() {
+            return Err("it is empty; name a directory or s3://BUCKET/PREFIX".into());
+        }
         let Some(path) = name.strip_prefix(S3) else { return Ok(Self::Directory(name.into())) };
         let prefix = path.split_once('/').map_or("", |(_, prefix)| prefix);
         let prefix = Key::parse(prefix).map_err(|error| error.to_string())?;

@@ -276,6 +276,8 @@ pub fn without_settings(mut command: Command) -> Command {
     names.filter(|name| name.to_string_lossy().starts_with("QUORATE_")).for_each(|name| {
         command.env_remove(name);
     });
+    // The gateway and the receivers of a trial are on this machine, where no proxy reaches them.
+    command.env("NO_PROXY", "127.0.0.0/8,localhost");
     command
 }
 

@@ -52,7 +52,7 @@ async fn look(cluster: &Cluster, seen: &mut Option<Indexes>) -> Result<(), Strin
         views.push((node.name.as_str(), shards(node).await?));
     }
     let before = seen.as_mut().map(|seen| std::mem::replace(seen, highest(&views)));
-    let tasks = cluster.node(1).list_all("/admin/v1/tasks?limit=100", "id").await?;
+    let tasks = cluster.node(1).list_all("/admin/v1/jobs?limit=100", "id").await?;
     agree(&views, &waiting(&tasks)?, before.as_ref())
 }
 

@@ -9,14 +9,13 @@ mod tail;
 pub use tail::Tail;
 
 #[doc(hidden)]
-pub use crate::compat::format_1;
+pub use crate::stored::format_1;
 
 use super::{
     Entity,
     wire::{self, Buffer},
 };
-use checked::Checked;
-pub(crate) use checked::TOO_DEEP;
+use checked::{Checked, detect_too_deep};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 /// The largest encoded value that is accepted anywhere: command, event, state or reply.
@@ -39,6 +38,7 @@ const LEVELS_DECODED: u16 = 120;
 
 /// The encoding of an entity type's values.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Codec {
     /// MessagePack with field names. All serde attributes work. Fields can be added with
     /// `#[serde(default)]`, removed and reordered without a new version.
@@ -52,6 +52,7 @@ pub enum Codec {
 
 /// An encoding or decoding error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum Error {
     /// The value cannot be encoded, or the bytes cannot be decoded.
     #[error("malformed {what}: {detail}")]
@@ -81,6 +82,19 @@ pub enum Error {
         /// Maximum size, in bytes.
         limit: usize,
     },
+    /// The value is nested too deeply to be encoded, or to be decoded again.
+    #[error("malformed {what}: it is nested too deeply")]
+    TooDeep {
+        /// The kind of value, such as `event`.
+        what: &'static str,
+    },
+}
+
+impl Error {
+    /// True for [`Error::TooDeep`].
+    pub fn is_too_deep(&self) -> bool {
+        matches!(self, Self::TooDeep { .. })
+    }
 }
 
 /// Bytes and the version of the encoding they are written in.
@@ -126,7 +140,7 @@ impl Codec {
 }
 
 fn bincode<T: Serialize + ?Sized>(what: &'static str, value: &T, levels: u16) -> Result<Buffer, Error> {
-    Buffer::encode(what, &Checked::<T, false>(value, levels))
+    detect_too_deep(what, || Buffer::encode(what, &Checked::<T, false>(value, levels)))
 }
 
 /// Encodes a value of an entity type, like [`Codec::encode`]. The codec is known at compile time, so the compiler
@@ -276,7 +290,24 @@ mod tests {
         for codec in [Codec::MessagePack, Codec::Bincode] {
             let bytes = codec.encode("event", &chain(LEVELS_MAX)).expect("encodes");
             assert!(codec.decode::<Chain>("event", &bytes).is_ok());
-            assert!(codec.encode("event", &chain(LEVELS_MAX + 1)).is_err_and(|error| error.is_too_deep()));
+            assert_eq!(codec.encode("event", &chain(LEVELS_MAX + 1)), Err(Error::TooDeep { what: "event" }));
+        }
+    }
+
+    #[test]
+    fn only_the_depth_makes_a_value_too_deep() {
+        #[derive(Default, PartialEq, Serialize)]
+        struct Chain(Option<Box<Chain>>);
+        struct Failing;
+        impl Serialize for Failing {
+            fn serialize<S: serde::Serializer>(&self, _: S) -> Result<S::Ok, S::Error> {
+                Err(serde::ser::Error::custom("it is nested too deeply"))
+            }
+        }
+        let tail = Tail((0..=LEVELS_MAX).fold(Chain(None), |rest, _| Chain(Some(Box::new(rest)))));
+        for codec in [Codec::MessagePack, Codec::Bincode] {
+            assert_eq!(codec.encode("state", &tail), Err(Error::TooDeep { what: "state" }));
+            assert!(matches!(codec.encode("state", &Failing), Err(Error::Malformed { .. })));
         }
     }
 

@@ -123,6 +123,11 @@ impl Effect {
         Self::Task(Task::new(handler, tag, payload))
     }
 
+    /// Another name for [`Effect::job`].
+    pub fn task<P: Serialize + 'static>(handler: impl Into<String>, tag: impl Into<String>, payload: P) -> Self {
+        Self::job(handler, tag, payload)
+    }
+
     /// As [`Effect::job`], with a retry policy of its own.
     ///
     /// # Panics

@@ -19,7 +19,6 @@ pub mod __private;
 pub mod codec;
 #[doc(hidden)]
 pub mod compare;
-mod compat;
 mod condition;
 mod decision;
 mod draft;
@@ -28,6 +27,7 @@ mod ids;
 mod key;
 mod list;
 mod published;
+mod stored;
 mod task;
 #[doc(hidden)]
 pub mod wire;

@@ -75,7 +75,6 @@ pub enum Command {
         customer_id: Option<String>,
         entities: Vec<EntityKey>,
         checksum: u16,
-        /// Needs protocol 4: an older owner would ignore it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         email: Option<String>,
     },

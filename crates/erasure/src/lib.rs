@@ -44,6 +44,9 @@ pub struct Record {
 /// Stores a record outside the cluster. It gets each record at least once, and the erasure goes on only after `Ok`.
 pub type Recorder = Arc<dyn Fn(Cluster, Record) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
+/// Reads all that a [`Recorder`] has stored, each record as JSON.
+pub type Reader = Arc<dyn Fn() -> BoxFuture<'static, Result<Vec<serde_json::Value>, String>> + Send + Sync>;
+
 /// The times after the end of an erasure at which its data is gone.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Delays {
@@ -67,9 +70,10 @@ pub fn register(builder: Builder, kinds: Kinds, recorder: Option<Recorder>) -> B
     })
 }
 
-/// The routes below `/admin/v1/erasures`.
-pub fn app(kinds: Kinds, delays: Delays) -> App {
-    let mut app = routes::routes().extension(kinds.clone()).extension(delays).into_app(Default::default());
+/// The routes of erasures, and of their records.
+pub fn app(kinds: Kinds, delays: Delays, reader: Option<Reader>) -> App {
+    let routes = routes::routes().extension(kinds.clone()).extension(delays).extension(reader);
+    let mut app = routes.into_app(Default::default());
     if let Some(description) = &mut app.description {
         request::describe_fields(description, &kinds);
     }

@@ -1,7 +1,7 @@
 //! `/admin/v1/erasures`.
 
 use crate::{
-    Delays, Kinds, Mode,
+    Delays, Kinds, Mode, Reader,
     entity::{self, Command, Erasure, LIST, Rejection, Search, Status},
     job,
     request::{CreateErasure, NAMED_MAX, Request},
@@ -21,7 +21,7 @@ use quorate_http::{
     identity,
     lists::{Asked, Part, no_place, place_by, time},
     openapi::{ConsistencyParam, KeyHeader, PageParams, ProblemResponse},
-    problem::Problem,
+    problem::{Code, Problem},
     reply::{self, List},
     routes,
 };
@@ -40,8 +40,33 @@ const ROUTE: &str = "/admin/v1/erasures";
 /// The fields of a request depend on the kinds.
 type Body = Map<String, Value>;
 
+/// The ids of some entities that an erasure has changed, as the store of backups has them.
+#[derive(serde::Serialize, utoipa::ToSchema)]
+#[schema(value_type = Object)]
+pub struct ErasureRecord(Value);
+
 pub fn routes() -> Routes {
-    routes![create, read, list]
+    routes![create, read, list, records]
+}
+
+/// List the records of erasures in this node's `backup.to`.
+///
+/// `quorate restore` reads them before it restores a file, and then repeats the erasures that the file lacks. One page
+/// has them all. It is empty if the node has no `backup.to`. 409 if the store cannot be read.
+#[utoipa::path(
+    get, operation_id = "list_erasure_records", path = "/admin/v1/restore/erasures", tag = "administration",
+    responses((status = 200, description = "The records", body = List<ErasureRecord>), (status = 409, response = ProblemResponse))
+)]
+pub async fn records(
+    Extension(reader): Extension<Option<Reader>>,
+    uri: Uri,
+) -> Result<Json<List<ErasureRecord>>, Problem> {
+    Params::none(&uri)?;
+    let found = match reader {
+        Some(read) => read().await.map_err(|why| Problem::new(Code::Conflict, format!("`backup.to`: {why}")))?,
+        None => Vec::new(),
+    };
+    Ok(Json(List { data: found.into_iter().map(ErasureRecord).collect(), has_more: false }))
 }
 
 /// Erase a person.

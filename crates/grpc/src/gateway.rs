@@ -7,7 +7,8 @@ use axum::{
     http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header},
 };
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::Value;
 use std::{net::SocketAddr, time::Duration};
 use tonic::{
     Code, Request, Response, Status,
@@ -17,6 +18,8 @@ use tower::ServiceExt;
 
 /// The metadata of an error that holds its stable code: see docs/reference/errors.md.
 const ERROR_CODE: &str = "x-error-code";
+/// The members of a problem that a client acts on, and the metadata of the error that holds each.
+const ERROR_MEMBERS: [(&str, &str); 2] = [("reason", "x-error-reason"), ("starting_after", "x-error-starting-after")];
 /// Everything else is encoded in a path.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
@@ -159,14 +162,18 @@ pub fn invalid(detail: &str) -> Status {
     refusal(StatusCode::UNPROCESSABLE_ENTITY, "validation-failed", detail, HeaderMap::new())
 }
 
-fn refusal_of(status: StatusCode, headers: HeaderMap, body: &[u8]) -> Status {
-    #[derive(Default, Deserialize)]
-    struct Problem {
-        code: String,
-        detail: String,
+fn refusal_of(status: StatusCode, mut headers: HeaderMap, body: &[u8]) -> Status {
+    let problem: Value = serde_json::from_slice(body).unwrap_or_default();
+    for (member, name) in ERROR_MEMBERS {
+        if let Some(text) = problem[member].as_str()
+            && let Ok(value) = HeaderValue::from_str(text)
+        {
+            headers.insert(name, value);
+        }
     }
-    let problem: Problem = serde_json::from_slice(body).unwrap_or_default();
-    refusal(status, &problem.code, &problem.detail, headers)
+    let code = problem["code"].as_str().unwrap_or_default();
+    let detail = problem["detail"].as_str().unwrap_or_default();
+    refusal(status, code, detail, headers)
 }
 
 /// The status for a problem of the HTTP interface.

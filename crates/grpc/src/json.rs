@@ -1,9 +1,13 @@
 //! Messages as JSON of the HTTP interface: durations are texts such as `"1500ms"`, times are RFC 3339, the names of enums
 //! are `snake_case`, and a text that holds JSON is that JSON. The build script adds these to the fields.
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser::Error as _};
+use serde::{
+    Deserialize, Deserializer, Serialize, Serializer,
+    de::{self, DeserializeOwned},
+    ser::Error as _,
+};
 use serde_json::value::RawValue;
-use std::{borrow::Cow, marker::PhantomData};
+use std::marker::PhantomData;
 
 /// Fields with their default are left out, as in the encoding of messages.
 pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -57,24 +61,39 @@ pub mod text {
     }
 }
 
-/// A value of an enum. A name that this version does not know becomes the first value, `…_UNSPECIFIED`.
+/// A value of an enum. A name that `proto/` does not have becomes the first value, `…_UNSPECIFIED`.
 pub struct Name<T>(PhantomData<T>);
 
-impl<T: TryFrom<i32> + Into<i32> + Default> Name<T> {
-    pub fn serialize<S: Serializer>(value: &i32, serializer: S) -> Result<S::Ok, S::Error>
-    where
-        T: Serialize,
-    {
-        let known = T::try_from(*value).map_err(|_| S::Error::custom(format!("has no value {value}")))?;
-        known.serialize(serializer)
+impl<T: TryFrom<i32> + Into<i32> + Default + Serialize + DeserializeOwned> Name<T> {
+    pub fn serialize<S: Serializer>(number: &i32, serializer: S) -> Result<S::Ok, S::Error> {
+        Self::value_of(*number).map_err(S::Error::custom)?.serialize(serializer)
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i32, D::Error>
-    where
-        T: for<'a> Deserialize<'a>,
-    {
-        let name = Cow::<str>::deserialize(deserializer)?;
-        let known: Result<T, de::value::Error> = T::deserialize(de::value::CowStrDeserializer::new(name));
-        Ok(known.unwrap_or_default().into())
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i32, D::Error> {
+        String::deserialize(deserializer).map(Self::number_of)
+    }
+
+    fn value_of(number: i32) -> Result<T, String> {
+        T::try_from(number).map_err(|_| format!("has no value {number}"))
+    }
+
+    fn number_of(name: String) -> i32 {
+        let known: Result<T, de::value::Error> = T::deserialize(de::value::StringDeserializer::new(name));
+        known.unwrap_or_default().into()
+    }
+}
+
+/// A list of [`Name`]s.
+pub struct Names<T>(PhantomData<T>);
+
+impl<T: TryFrom<i32> + Into<i32> + Default + Serialize + DeserializeOwned> Names<T> {
+    pub fn serialize<S: Serializer>(numbers: &[i32], serializer: S) -> Result<S::Ok, S::Error> {
+        let values: Result<Vec<T>, _> = numbers.iter().copied().map(Name::<T>::value_of).collect();
+        values.map_err(S::Error::custom)?.serialize(serializer)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<i32>, D::Error> {
+        let names = Vec::<String>::deserialize(deserializer)?;
+        Ok(names.into_iter().map(Name::<T>::number_of).collect())
     }
 }

@@ -24,8 +24,8 @@ mod tasks;
 mod tests;
 
 /// The messages and services of `proto/`.
-#[allow(missing_docs, clippy::all, clippy::unwrap_used, rustdoc::all)]
-pub mod proto {
+#[allow(dead_code, clippy::all, clippy::unwrap_used, rustdoc::all)]
+mod proto {
     tonic::include_proto!("quorate.v1");
 }
 

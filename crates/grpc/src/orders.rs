@@ -3,10 +3,13 @@
 use crate::{
     gateway::{Gateway, prefer_wait, segment},
     proto::{
-        CancelOrderRequest, FulfillOrderRequest, GetOrderRequest, ListOrdersRequest, ListOrdersResponse, Order,
-        PlaceOrderRequest, ReturnOrderRequest, order_service_server::OrderService,
+        CancelOrderRequest, CreditOrderRequest, FulfillOrderRequest, GetOrderRequest, ListOrdersRequest,
+        ListOrdersResponse, Order, PlaceOrderRequest, RecordOrderPaymentRequest, ResolveOrderRequest,
+        ReturnOrderRequest, UndoOrderPaymentRequest, order_service_server::OrderService,
     },
 };
+use axum::http::Method;
+use std::mem::take;
 use tonic::{Request, Response, Status};
 
 #[tonic::async_trait]
@@ -28,9 +31,10 @@ impl OrderService for Gateway {
 
     async fn cancel_order(&self, mut request: Request<CancelOrderRequest>) -> Result<Response<Order>, Status> {
         let id = segment("id", &mut request.get_mut().id)?;
+        let query = dry_run_query(&mut request.get_mut().dry_run);
         let wait = request.get_mut().wait.take();
         prefer_wait(&mut request, wait);
-        self.post(&format!("/v1/orders/{id}/cancel"), request).await
+        self.post(&format!("/v1/orders/{id}/cancel{query}"), request).await
     }
 
     async fn fulfill_order(&self, mut request: Request<FulfillOrderRequest>) -> Result<Response<Order>, Status> {
@@ -42,8 +46,50 @@ impl OrderService for Gateway {
 
     async fn return_order(&self, mut request: Request<ReturnOrderRequest>) -> Result<Response<Order>, Status> {
         let id = segment("id", &mut request.get_mut().id)?;
+        let query = dry_run_query(&mut request.get_mut().dry_run);
         let wait = request.get_mut().wait.take();
         prefer_wait(&mut request, wait);
-        self.post(&format!("/v1/orders/{id}/returns"), request).await
+        self.post(&format!("/v1/orders/{id}/returns{query}"), request).await
     }
+
+    async fn resolve_order(&self, mut request: Request<ResolveOrderRequest>) -> Result<Response<Order>, Status> {
+        let id = segment("id", &mut request.get_mut().id)?;
+        let query = dry_run_query(&mut request.get_mut().dry_run);
+        let wait = request.get_mut().wait.take();
+        prefer_wait(&mut request, wait);
+        self.post(&format!("/v1/orders/{id}/resolve{query}"), request).await
+    }
+
+    async fn record_order_payment(
+        &self,
+        mut request: Request<RecordOrderPaymentRequest>,
+    ) -> Result<Response<Order>, Status> {
+        let id = segment("id", &mut request.get_mut().id)?;
+        let wait = request.get_mut().wait.take();
+        prefer_wait(&mut request, wait);
+        self.post(&format!("/v1/orders/{id}/payments"), request).await
+    }
+
+    async fn undo_order_payment(
+        &self,
+        mut request: Request<UndoOrderPaymentRequest>,
+    ) -> Result<Response<Order>, Status> {
+        let id = segment("id", &mut request.get_mut().id)?;
+        let payment = segment("payment_id", &mut request.get_mut().payment_id)?;
+        let wait = request.get_mut().wait.take();
+        prefer_wait(&mut request, wait);
+        self.write(Method::DELETE, &format!("/v1/orders/{id}/payments/{payment}"), request).await
+    }
+
+    async fn credit_order(&self, mut request: Request<CreditOrderRequest>) -> Result<Response<Order>, Status> {
+        let id = segment("id", &mut request.get_mut().id)?;
+        let wait = request.get_mut().wait.take();
+        prefer_wait(&mut request, wait);
+        self.post(&format!("/v1/orders/{id}/credits"), request).await
+    }
+}
+
+/// Takes the field `dry_run` out of a message, for the query of the request.
+fn dry_run_query(dry_run: &mut bool) -> &'static str {
+    if take(dry_run) { "?dry_run=true" } else { "" }
 }

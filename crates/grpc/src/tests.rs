@@ -2,10 +2,10 @@ use crate::{
     add_to,
     gateway::Gateway,
     proto::{
-        CompleteTasksRequest, CompletedTask, Consistency, EnqueueTaskRequest, FailTaskRequest, FulfillmentStatus,
-        GetTaskRequest, ListOrdersRequest, Order, OrderItem, OrderStatus, PaymentStatus, PlaceOrderRequest,
-        PutDocumentRequest, RefundStatus, ReservationStatus, RetryRules, Task, TaskStatus,
-        document_service_server::DocumentService, order_service_server::OrderService, task_service_server::TaskService,
+        CompleteTasksRequest, CompletedTask, Consistency, EnqueueTaskRequest, FailTaskRequest, GetTaskRequest,
+        ListOrdersRequest, Order, OrderItem, OrderStatus, PlaceOrderRequest, PutDocumentRequest, Resolution,
+        RetryRules, Task, TaskStatus, document_service_server::DocumentService, order_service_server::OrderService,
+        task_service_server::TaskService,
     },
 };
 use axum::{
@@ -17,13 +17,8 @@ use axum::{
 use prost::Message;
 use prost_types::{Duration, Timestamp};
 use quorate_http::{Options, body};
-use quorate_shop::order;
-use serde::de::DeserializeOwned;
 use serde_json::json;
-use std::{
-    fmt::Debug,
-    sync::{Arc, Mutex},
-};
+use std::sync::{Arc, Mutex};
 use tonic::Code;
 use tower::ServiceExt;
 
@@ -202,29 +197,18 @@ async fn a_call_ends_at_the_deadline_of_its_client_and_has_the_limits_of_bodies(
     assert_eq!(status_of_a_call(&large, "1H", &options).await, (StatusCode::OK, "3".into()));
 }
 
-/// The names of an enum, from the error for a wrong one.
-fn names<T: DeserializeOwned + Debug>() -> Vec<String> {
-    let error = serde_json::from_value::<T>(json!("?")).expect_err("no name").to_string();
-    error.split('`').skip(3).step_by(2).map(str::to_owned).collect()
-}
-
-fn assert_covers<Shown: DeserializeOwned + Debug, Value: DeserializeOwned + Debug>(count_min: usize) {
-    let names = names::<Shown>();
-    assert!(names.len() >= count_min, "{names:?}");
-    for name in names {
-        assert!(serde_json::from_value::<Value>(json!(name)).is_ok(), "no value in proto/ for {name}");
-    }
+#[tokio::test]
+async fn a_search_that_runs_out_of_time_says_where_it_continues() {
+    let problem = json!({"code": "overloaded", "detail": "why", "starting_after": "ord_7"});
+    let (gateway, _) = gateway(429, &problem.to_string());
+    let refused = gateway.list_orders(tonic::Request::new(ListOrdersRequest::default())).await.expect_err("refused");
+    assert_eq!(refused.metadata().get("x-error-starting-after").expect("an id"), "ord_7");
 }
 
 #[test]
-fn every_status_of_the_http_interface_has_a_value() {
-    assert_covers::<quorate_work::tasks::Status, TaskStatus>(6);
-    assert_covers::<order::Status, OrderStatus>(14);
-    assert_covers::<order::PaymentTrack, PaymentStatus>(14);
-    assert_covers::<order::FulfillmentStatus, FulfillmentStatus>(5);
-    assert_covers::<order::ReservationStatus, ReservationStatus>(5);
-    assert_covers::<order::Refund, RefundStatus>(4);
-    // One of a later version.
-    let order: Order = serde_json::from_value(json!({"status": "frozen"})).expect("an order");
+fn an_unknown_name_is_the_unspecified_value() {
+    let order = json!({"status": "frozen", "actions": ["thaw", "close"]});
+    let order: Order = serde_json::from_value(order).expect("an order");
     assert_eq!(order.status(), OrderStatus::Unspecified);
+    assert_eq!(order.actions().collect::<Vec<_>>(), [Resolution::Unspecified, Resolution::Close]);
 }

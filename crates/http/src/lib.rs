@@ -64,6 +64,7 @@ use std::sync::LazyLock;
 
 /// Routes that are mounted together: see [`Interface::routes`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum RouteGroup {
     /// `/v1/…`: those of the app, for example the shop's orders, payments and inventory.
     App,

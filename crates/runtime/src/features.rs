@@ -38,15 +38,8 @@ macro_rules! features {
 }
 
 features! {
-    StoredProtocol = 6, "the common protocol version in the catalog";
-    RetentionProgress = 6, "the stored progress of the shop's retention";
-    RestoreBesideFeed = 6, "a restore into a cluster whose feed is set";
-    SuspendedTokens = 6, "the suspension of restored tokens";
-    RestoredSettings = 6, "the comparison of a backup's settings";
-    BackupOutcomes = 6, "the record of backups and certificates";
-    Accounts = 6, "the record of credits, undone payments and inquiries";
-    WorkLists = 6, "the list of unpaid orders";
-    QueuedBaskets = 6, "an order that holds or queues every line";
+    ActorFailed = 7, "the error that names the failure of a hosted actor";
+    GuardedWebhooks = 7, "the check of each address that a webhook dials";
 }
 
 /// Some members are not known to have a feature.
@@ -72,10 +65,8 @@ mod tests {
 
     #[test]
     fn refusal_names_old_and_unreached_members() {
-        let members = [("n1", Some(6)), ("n2", Some(5)), ("n3", None)].map(|(name, protocol)| (name.into(), protocol));
-        let refusal = NotUpgraded::among(Feature::StoredProtocol, members.into_iter());
-        assert!(
-            refusal.to_string().ends_with("catalog needs the new version on all nodes; not known to run it: n2, n3")
-        );
+        let members = [("n1", Some(7)), ("n2", Some(6)), ("n3", None)].map(|(name, protocol)| (name.into(), protocol));
+        let refusal = NotUpgraded::among(Feature::ActorFailed, members.into_iter());
+        assert!(refusal.to_string().ends_with("actor needs the new version on all nodes; not known to run it: n2, n3"));
     }
 }

@@ -16,7 +16,7 @@
 //! | `routing` | finds the owner of an entity, and sends requests there |
 //! | `node` | the daemon: start and stop, roster, replicas, leadership, clocks, disk, health, audit |
 //! | [`cluster`] | what an app calls: builder, handle, entity references, lists, backup |
-//! | `compat` | released names that the runtime no longer uses |
+//! | `stored` | the rows that the conversion of a backup of format 1 writes |
 //!
 //! Imports go up this list, never down.
 
@@ -27,7 +27,6 @@ mod admission;
 mod catalog;
 mod clock;
 pub mod cluster;
-mod compat;
 pub mod config;
 mod features;
 mod node;
@@ -40,6 +39,7 @@ pub mod replica;
 pub mod replication;
 mod request;
 mod routing;
+mod stored;
 
 pub use cluster::{Builder, Cluster, EntityRef};
 pub use config::Config;
@@ -50,15 +50,15 @@ pub mod __private {
     pub use crate::{
         admission::{as_one_request, begin_long_wait},
         catalog::{
-            BackupFailure, CertificateKind, KnownTokens, SettingDifference, SharedSettings, StoredToken, TokenChange,
-            TokenEntry, TokenRefusal,
+            BackupFailure, CertificateKind, Choice, KnownTokens, SettingDifference, SharedSettings, StoredToken,
+            TokenChange, TokenEntry, TokenRefusal,
         },
         cluster::{
             lists::Searched,
             own_runtime::multi_threaded,
             upkeep::{BackupStatus, CertificateStatus, UpkeepStatus},
         },
-        config::{added::AddedKeys, sections::warn_of_loopback},
+        config::sections::warn_of_loopback,
         features::{Feature, NotUpgraded},
         owner::{
             failures::{ActorKind, ActorLine, ActorQuery, ActorState, ActorStatus},

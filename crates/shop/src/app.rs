@@ -11,21 +11,18 @@ use crate::{
 };
 use quorate_client::outbound::{self, Trust};
 use quorate_http::App;
-use quorate_runtime::{Builder, config::Invalid};
+use quorate_runtime::{__private::Choice, Builder, config::Invalid};
 
-/// Registers the shop's entities, webhooks and the sandbox payment gateway.
-pub fn register(builder: Builder) -> Builder {
-    register_with(builder, Sandbox)
+/// Registers the shop's entities and webhooks with this payment gateway. Use the same gateway on every node.
+///
+/// `trust` has the authorities that sign the certificates of webhook receivers.
+pub fn register(builder: Builder, gateway: impl PaymentGateway, trust: Trust) -> Builder {
+    let kind = gateway::settings::kind_of(&gateway);
+    register_as(builder, kind, gateway, trust)
 }
 
-/// Registers the shop's entities and webhooks with your own payment gateway. Use the same gateway on every node.
-pub fn register_with(builder: Builder, gateway: impl PaymentGateway) -> Builder {
-    register_trusting(builder, gateway, Trust::system())
-}
-
-/// Like [`register_with`], for webhook receivers whose certificate is signed by an authority in `trust`.
-pub fn register_trusting(builder: Builder, gateway: impl PaymentGateway, trust: Trust) -> Builder {
-    let builder = gateway::settings::share_kind(builder, &gateway)
+fn register_as(builder: Builder, kind: Choice, gateway: impl PaymentGateway, trust: Trust) -> Builder {
+    let builder = gateway::settings::share_kind(builder, kind)
         .publish::<Order>()
         .publish::<Payment>()
         .publish::<Stock>()
@@ -43,14 +40,18 @@ pub fn register_configured(
     builder: Builder,
     gateway: &gateway::Options,
     outbound: &outbound::Options,
+    serves_network: bool,
 ) -> Result<Builder, Invalid> {
     let trust = Trust::of(outbound)
         .map_err(|what| Invalid::new(&["outbound.ca_file"], what, "name a PEM file that this user can read"))?;
     let builder = gateway::settings::share_options(builder, gateway);
     Ok(match gateway.kind {
-        gateway::Kind::Sandbox => register_trusting(builder, Sandbox, trust),
-        gateway::Kind::Http => register_trusting(builder, HttpGateway::new(gateway, trust.clone())?, trust),
-        gateway::Kind::Stripe => register_trusting(builder, StripeGateway::new(gateway, trust.clone())?, trust),
+        // The gateway's jobs wait while the kind is `none`, so they never reach this sandbox.
+        gateway::Kind::None => register_as(builder, gateway::settings::NO_GATEWAY, Sandbox, trust),
+        gateway::Kind::Auto => register_as(builder, gateway::settings::default_kind(serves_network), Sandbox, trust),
+        gateway::Kind::Sandbox => register(builder, Sandbox, trust),
+        gateway::Kind::Http => register(builder, HttpGateway::new(gateway, trust.clone())?, trust),
+        gateway::Kind::Stripe => register(builder, StripeGateway::new(gateway, trust.clone())?, trust),
     })
 }
 

@@ -6,7 +6,7 @@ use crate::{
     Money, OrderView, StockView,
     lists::{OrderSearch, StockSearch, WorkFilters},
     openapi::{ConsistencyParam, ExportParams, OrderFilters, StockFilters},
-    order::{AdjustmentKind, additions::Additions},
+    order::AdjustmentKind,
 };
 use axum::{extract::State, http::Uri, response::Response};
 use lines::LineRow;
@@ -61,7 +61,7 @@ pub async fn orders(State(api): State<Api>, uri: Uri) -> Result<Response, Proble
     let mut params = Params::of(&uri)?;
     let (format, consistency) = (Format::of(&mut params)?, reply::consistency(&mut params)?);
     let RowsParam { rows } = RowsParam::of(&mut params)?;
-    let search = OrderSearch::of(&api, &mut params)?;
+    let search = OrderSearch::of(&mut params)?;
     params.finish()?;
     let read = move |after| {
         let (api, search) = (api.clone(), search.clone());
@@ -159,15 +159,15 @@ impl Columns for OrderView {
         let amounts = [subtotal].into_iter().chain(sums).chain([total, refunded]);
         let majors = amounts.map(|amount| major(amount, self.currency.exponent()));
         let mut cells: Vec<_> = sums.iter().map(i64::to_string).chain(majors).collect();
-        let Additions { terms, account, .. } = Additions::of_view(self);
-        let included = terms.included.iter().map(|(_, amount)| amount).sum::<i64>();
-        let due = account.due;
+        let included = self.adjustments.iter().filter(|one| one.included.is_some()).map(|one| one.amount).sum::<i64>();
+        let due = self.amount_due.as_ref().map_or(0, Money::amount);
         cells.extend([included, due].map(|amount| amount.to_string()));
         cells.extend([included, due].map(|amount| major(amount, self.currency.exponent())));
-        cells.push(if terms.is_external { "external" } else { "gateway" }.to_owned());
+        cells.push(if self.payment.is_some() { "external" } else { "gateway" }.to_owned());
         // An order's request accepts only ids that begin with `res_`, so a spreadsheet reads this cell as text.
-        cells.push(terms.reservation.unwrap_or_default());
-        let amounts = [account.paid, account.credited, account.lost, account.owed];
+        cells.push(self.reservation.clone().unwrap_or_default());
+        let amounts =
+            [&self.amount_paid, &self.amount_credited, &self.amount_lost, &self.amount_owed].map(Money::amount);
         cells.extend(amounts.map(|amount| amount.to_string()));
         cells.extend(amounts.map(|amount| major(amount, self.currency.exponent())));
         cells

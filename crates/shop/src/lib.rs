@@ -18,6 +18,7 @@
 //! | [`webhooks`] | endpoints outside the cluster that receive events |
 //! | [`in_progress`] | orders, payments and reservations that wait for their next step |
 //! | `erasure`, [`retention`] | redact orders and payments on request; redact and delete by age |
+//! | `stored` | the bytes of an order's state, and the old forms of its commands |
 //! | [`mod@app`] | registers all this with a cluster, and collects the routes |
 //!
 //! Entities are pure: they use no clock, no randomness and no I/O. Each has a folder of its own, with its routes.
@@ -30,7 +31,6 @@
 #![warn(missing_docs)]
 
 pub mod app;
-mod compat;
 mod console;
 mod currencies;
 mod dry_run;
@@ -55,6 +55,7 @@ pub mod reservation;
 pub mod retention;
 mod routes;
 pub mod stock;
+mod stored;
 #[doc(hidden)]
 pub mod tail;
 #[doc(hidden)]
@@ -64,11 +65,11 @@ pub mod webhooks;
 #[cfg(test)]
 mod tests;
 
-pub use app::{app, register, register_configured, register_trusting, register_with};
+pub use app::{app, register, register_configured};
 pub use fields::FieldError;
 pub use in_progress::SagaView;
 pub use money::{Currency, Money};
-pub use order::{CancelOrder, FulfillOrder, Order, OrderView, PlaceOrder, RefundOrder, ReturnOrder, UpdateOrder};
+pub use order::{FulfillOrder, Order, OrderView, RefundOrder, UpdateOrder};
 pub use payment::{CreatePayment, Payment, PaymentView};
 pub use reservation::{Reservation, ReservationView};
 pub use retention::Options;

@@ -22,7 +22,7 @@ use quorate_http::{
     routes,
 };
 use quorate_runtime::{
-    __private::{Feature, Searched},
+    __private::Searched,
     cluster::{Consistency, Listing, Place},
 };
 use std::ops::RangeInclusive;
@@ -84,7 +84,7 @@ impl WorkFilters {
 pub async fn orders(State(api): State<Api>, uri: Uri) -> Result<Json<List<OrderView>>, Problem> {
     let mut params = Params::of(&uri)?;
     let asked = Asked::of(&mut params)?;
-    let search = OrderSearch::of(&api, &mut params)?;
+    let search = OrderSearch::of(&mut params)?;
     params.finish()?;
     let after = match asked.starting_after {
         Some(ref id) => Some(place_of(&api, id, asked.consistency).await?),
@@ -135,7 +135,7 @@ pub struct OrderSearch {
 }
 
 impl OrderSearch {
-    pub fn of(api: &Api, params: &mut Params) -> Result<Self, Problem> {
+    pub fn of(params: &mut Params) -> Result<Self, Problem> {
         let customer = text(params, "customer_id", CUSTOMER_ID_CHARS_MAX)?;
         let number =
             text(params, "number", NUMBER_CHARS_MAX)?.map(|number| number.trim_start_matches('#').to_ascii_uppercase());
@@ -148,9 +148,6 @@ impl OrderSearch {
         }
         let statuses = params.choices("status", &Status::ALL.map(|status| (status.name(), status)))?;
         let WorkFilters { payment_status, to_ship } = WorkFilters::of(params)?;
-        if payment_status.is_some() {
-            api.cluster.require(Feature::WorkLists)?;
-        }
         let created = created(params)?;
         // A shard begins with the first list, so those that are usually short come first.
         let lists = [
@@ -215,7 +212,7 @@ async fn search_orders(
     to_ship: Option<bool>,
     consistency: Consistency,
 ) -> Result<Found<OrderView>, Problem> {
-    let keep = |state: &order::State| to_ship.is_none_or(|wanted| state.is_to_ship() == wanted);
+    let keep = |state: &order::OrderState| to_ship.is_none_or(|wanted| state.is_to_ship() == wanted);
     let searched = api.cluster.search::<Order>(&listing.consistency(consistency), keep).await;
     let page = match searched.map_err(|error| unavailable(error, consistency))? {
         Searched::Found(page) => page,
@@ -391,7 +388,7 @@ async fn place_of(api: &Api, id: &str, consistency: Consistency) -> Result<Place
     if !id.starts_with("ord_") || EntityKey::new("", id).is_err() {
         return Err(no_place(id, "order"));
     }
-    let created = |state: &order::State| state.details.as_ref().map(|details| details.created_at_ms);
+    let created = |state: &order::OrderState| state.details.as_ref().map(|details| details.created_at_ms);
     place_by::<Order>(api, id, consistency, created).await?.ok_or_else(|| no_place(id, "order"))
 }
 

@@ -28,6 +28,7 @@ pub struct Money {
 
 /// The reason why an amount is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum Error {
     /// The code is not in the table of currencies. Holds its first 16 characters.
     #[error("`{0}` is not an ISO 4217 currency in circulation (three capital letters)")]

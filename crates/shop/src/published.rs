@@ -11,11 +11,11 @@ use serde_json::{
 use std::borrow::Cow;
 
 impl Published for Order {
-    fn view(id: &str, state: &order::State, version: u64) -> Option<Value> {
+    fn view(id: &str, state: &order::OrderState, version: u64) -> Option<Value> {
         view::<Self>(id, state, version)
     }
 
-    fn view_text(id: &str, state: &order::State, version: u64) -> Option<Box<RawValue>> {
+    fn view_text(id: &str, state: &order::OrderState, version: u64) -> Option<Box<RawValue>> {
         view_text::<Self>(id, state, version)
     }
 

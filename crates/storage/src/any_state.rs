@@ -6,35 +6,25 @@ use super::{
     journal::index::Index,
     pipeline::{Pipeline, Poison, Shared},
     purge::RewriteRequest,
-    recover::{RUNS_DIR, SLED_DIR, SLED_FILE, open_sled, sled_error, unusable},
+    recover::{RUNS_DIR, SLED_DIR, unusable},
     sled_state::{self, SledEngine, SledState},
     space::DiskSpace,
-    state::{Nothing, RunsEngine, StateStore, Work},
+    state::{LISTS_SEGMENT_BYTES, ListDb, Nothing, RunsEngine, StateStore, Work},
     state_engine,
 };
 use bytes::Bytes;
 use crossbeam_channel::Receiver;
 use quorate_entity::GroupId;
 use std::{
-    fs::File,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
-/// Beside runs, sled holds only their lists, some kilobytes.
-const LISTS_SEGMENT_BYTES: usize = 512 << 10;
-const LISTS_CACHE_BYTES: u64 = 8 << 20;
 const SNAPSHOT_BYTES: u64 = 1 << 20;
 
 /// A state store that is open and checked, but has no writer thread yet.
 pub(super) enum OpenedState {
-    Runs {
-        db: sled::Db,
-        store: StateStore,
-        /// sled's database file, opened twice.
-        files: [File; 2],
-        runs_dir: PathBuf,
-    },
+    Runs { store: StateStore, runs_dir: PathBuf },
     Sled(sled_state::Writer),
 }
 
@@ -65,16 +55,8 @@ impl OpenedState {
         if engine == StateEngine::Sled {
             return sled_state::Writer::open(&sled_dir, cache_bytes_max, space.clone(), poison).map(Self::Sled);
         }
-        let config = sled::Config::new()
-            .path(&sled_dir)
-            .segment_size(LISTS_SEGMENT_BYTES)
-            .cache_capacity(LISTS_CACHE_BYTES)
-            .flush_every_ms(None);
-        let db = open_sled(&sled_dir, &config)?;
-        let tree = db.open_tree("state").map_err(|e| sled_error(&sled_dir, e))?;
-        let store = StateStore::open(tree, &runs_dir, options, poison)?;
-        let open_file = || File::open(sled_dir.join(SLED_FILE)).map_err(|e| unusable(&sled_dir, &e));
-        Ok(Self::Runs { db, store, files: [open_file()?, open_file()?], runs_dir })
+        let store = StateStore::open(ListDb::open(&sled_dir)?, &runs_dir, options, poison)?;
+        Ok(Self::Runs { store, runs_dir })
     }
 
     /// Number of the last write.
@@ -85,17 +67,13 @@ impl OpenedState {
         }
     }
 
-    /// Allows the stored forms of `format`. Call this before the start, because merges begin at once.
-    pub fn allow_format(&self, format: u16) {
-        if let Self::Runs { store, .. } = self {
-            store.allow_format(format);
-        }
-    }
-
     /// Deletes the files that the store does not need. Call this only if its state is known to be the newest.
     pub fn delete_leftovers(&self) -> Result<(), Error> {
         match self {
-            Self::Runs { store, runs_dir, .. } => store.delete_unnamed().map_err(|e| unusable(runs_dir, &e)),
+            Self::Runs { store, runs_dir } => {
+                store.db().delete_leftover()?;
+                store.delete_unnamed().map_err(|e| unusable(runs_dir, &e))
+            }
             Self::Sled(_) => Ok(()),
         }
     }
@@ -113,12 +91,10 @@ impl OpenedState {
     ) -> Result<(AnyState, Pipeline<Nothing>), Error> {
         const THREAD: &str = "storage-state";
         match self {
-            Self::Runs { db, store, files, .. } => {
-                let [file, theirs] = files;
+            Self::Runs { store, .. } => {
                 let closing = Arc::default();
-                let work =
-                    Work { db, store: store.clone(), file: theirs, space, rewrites, poison: poison.clone(), closing };
-                let engine = RunsEngine::start(work, file, faults, journal)?;
+                let work = Work { store: store.clone(), space, rewrites, poison: poison.clone(), closing };
+                let engine = RunsEngine::start(work, faults, journal)?;
                 Ok((AnyState::Runs(store), Pipeline::start(THREAD, Nothing, options, poison, engine)?))
             }
             Self::Sled(writer) => {
@@ -135,13 +111,6 @@ impl AnyState {
         match self {
             Self::Runs(_) => StateEngine::Runs,
             Self::Sled(_) => StateEngine::Sled,
-        }
-    }
-
-    /// Allows the stored forms of `format`.
-    pub fn allow_format(&self, format: u16) {
-        if let Self::Runs(store) = self {
-            store.allow_format(format);
         }
     }
 
@@ -170,7 +139,7 @@ impl AnyState {
     #[cfg(test)]
     pub fn tree(&self) -> sled::Tree {
         match self {
-            Self::Runs(store) => store.tree().clone(),
+            Self::Runs(store) => store.tree(),
             Self::Sled(state) => state.tree(),
         }
     }

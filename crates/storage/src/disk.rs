@@ -4,7 +4,7 @@ use super::{
     Done, EntryRecord, Error, GroupState, Options, PurgeStep, StateChanges, StateEngine, StateRead, Storage, Write,
     any_state::AnyState,
     faults::Faults,
-    format,
+    format::{self, FORMAT_WRITTEN_MIN},
     journal::{
         entry_runs::{At, Run},
         extension::Extension,
@@ -21,6 +21,7 @@ use super::{
 };
 use bytes::{Bytes, BytesMut};
 use crossbeam_channel::Sender;
+use parking_lot::Mutex;
 use quorate_entity::GroupId;
 use std::{
     ops::Range,
@@ -56,6 +57,8 @@ pub struct SledStorage {
     faults: Faults,
     dir: PathBuf,
     format: AtomicU16,
+    /// Locked while the directory is marked with a format.
+    marking: Mutex<()>,
     _lock: DirLock,
 }
 
@@ -76,12 +79,11 @@ impl SledStorage {
         let journal_pipeline = Pipeline::start("storage-journal", index, options, poison.clone(), journal)?;
         let journal = journal_pipeline.shared();
         let (rewrites, waiting) = crossbeam_channel::bounded(REWRITES_MAX);
-        state.allow_format(format);
         let (state, state_pipeline) = state.start(options, space.clone(), faults.clone(), journal, waiting, poison)?;
         let kept = options.journal_kept.as_u64().min(space.size_bytes() / JOURNAL_SHARE);
         let segments_kept = kept.div_ceil(options.segment_bytes.as_u64().max(1)) as usize;
         let kept_for = options.journal_kept_for;
-        Ok(Self {
+        let storage = Self {
             state_pipeline,
             journal_pipeline,
             table,
@@ -95,13 +97,23 @@ impl SledStorage {
             faults,
             dir: dir.to_owned(),
             format: format.into(),
+            marking: Mutex::default(),
             _lock: lock,
-        })
+        };
+        storage.start_merges_if_marked();
+        Ok(storage)
     }
 
     /// The engine with which the directory was created, whatever [`Options::state_engine`] says.
     pub fn state_engine(&self) -> StateEngine {
         self.state.engine()
+    }
+
+    /// Merges begin with the first job of the state's writer, so none changes a directory of an older format.
+    fn start_merges_if_marked(&self) {
+        if self.format.load(Ordering::Relaxed) >= FORMAT_WRITTEN_MIN {
+            self.state_pipeline.shared().note(Job::Rewrite);
+        }
     }
 
     fn new_segment(&self, reason: NewSegment, done: Done) {
@@ -173,6 +185,9 @@ impl Drop for SledStorage {
 
 impl Storage for SledStorage {
     fn submit(&self, write: Write, done: Done) {
+        if let Err(error) = self.raise_format(FORMAT_WRITTEN_MIN) {
+            return done(Err(error));
+        }
         match write {
             Write::State(_) => self.state_pipeline.submit(write, done),
             _ => self.journal_pipeline.submit(write, done),
@@ -180,6 +195,9 @@ impl Storage for SledStorage {
     }
 
     fn submit_state(&self, changes: Box<dyn StateChanges>, done: Done) {
+        if let Err(error) = self.raise_format(FORMAT_WRITTEN_MIN) {
+            return done(Err(error));
+        }
         self.state_pipeline.submit(Job::State(changes), done);
     }
 
@@ -217,15 +235,20 @@ impl Storage for SledStorage {
     }
 
     fn raise_format(&self, format: u16) -> Result<(), Error> {
-        if format > self.format.load(Ordering::Relaxed) {
-            format::mark(&self.dir, format).map_err(|e| recover::unusable(&self.dir, &e))?;
-            self.format.fetch_max(format, Ordering::Relaxed);
-            self.state.allow_format(format);
+        if format <= self.format.load(Ordering::Relaxed) {
+            return Ok(());
         }
+        let _marking = self.marking.lock();
+        format::mark(&self.dir, format).map_err(|e| recover::unusable(&self.dir, &e))?;
+        self.format.fetch_max(format, Ordering::Relaxed);
+        self.start_merges_if_marked();
         Ok(())
     }
 
     fn purge(&self, step: PurgeStep, done: Done) {
+        if let Err(error) = self.raise_format(FORMAT_WRITTEN_MIN) {
+            return done(Err(error));
+        }
         match step {
             PurgeStep::ForgetLogs(groups) => self.new_segment(NewSegment::ForgetLogs(groups), done),
             PurgeStep::CloseSegment => self.new_segment(NewSegment::BeginPurge, done),

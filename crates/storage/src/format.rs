@@ -16,9 +16,12 @@ use std::{
 };
 
 /// The newest format of stored data that this build reads and writes. docs/operate/upgrading.md lists the formats.
-pub const FORMAT: u16 = 6;
+pub const FORMAT: u16 = 7;
 /// The oldest format of a data directory that this build opens. A new directory begins with it.
 pub const FORMAT_MIN: u16 = 2;
+/// The oldest format that this build writes. A directory gets this mark before its first write or merge, so an older
+/// build refuses it. Until then, the build that wrote the directory can still open it.
+pub(super) const FORMAT_WRITTEN_MIN: u16 = 6;
 
 const MARK_PREFIX: &str = "format-";
 /// sled's settings file in format 1, with its checksum. Later formats have another segment size.
@@ -88,7 +91,8 @@ fn marks(dir: &Path) -> io::Result<Vec<u16>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Options, SledStorage, Storage as _, set_aside};
+    use crate::{Options, PurgeStep, SledStorage, StateRead as _, Storage as _, Write, conformance, set_aside};
+    use quorate_entity::GroupId;
 
     fn open(dir: &Path) -> Result<SledStorage, Error> {
         SledStorage::open(dir, &Options::default())
@@ -112,6 +116,35 @@ mod tests {
         assert!(matches!(open(dir.path()), Err(Error::InUse { .. })));
         drop(store);
         assert_eq!(open(dir.path()).unwrap().format(), Some(3));
+    }
+
+    #[test]
+    fn older_directory_is_marked_before_any_kind_of_write_and_not_by_reads() {
+        let writes: [fn(&SledStorage); 4] = [
+            |store| conformance::write(store, conformance::append(GroupId(1), 1..2, 1)).unwrap(),
+            |store| conformance::write(store, Write::State(vec![(b"key".to_vec(), None)])).unwrap(),
+            |store| store.submit_state(Box::new(vec![(b"key".to_vec(), None)]), Box::new(drop)),
+            |store| store.purge(PurgeStep::RewriteState, Box::new(drop)),
+        ];
+        for write in writes {
+            let dir = tempfile::tempdir().unwrap();
+            open(dir.path()).unwrap().raise_format(5).unwrap();
+            let store = open(dir.path()).unwrap();
+            assert_eq!(store.get(b"key").unwrap(), None);
+            assert_eq!(marks(dir.path()).unwrap(), [5]);
+            write(&store);
+            assert_eq!((store.format(), marks(dir.path()).unwrap()), (Some(6), vec![6]));
+        }
+    }
+
+    #[test]
+    fn write_is_refused_if_the_directory_cannot_be_marked() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = open(dir.path()).unwrap();
+        fs::create_dir(dir.path().join("format-6")).unwrap();
+        let written = conformance::write(&store, Write::State(vec![(b"key".to_vec(), Some("value".into()))]));
+        assert!(matches!(written, Err(Error::Unusable { .. })));
+        assert_eq!(store.get(b"key").unwrap(), None);
     }
 
     #[test]

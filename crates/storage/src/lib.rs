@@ -60,6 +60,7 @@ mod pipeline;
 mod purge;
 mod recover;
 mod set_aside;
+mod sled_copy;
 mod sled_state;
 mod space;
 mod state;
@@ -159,8 +160,9 @@ pub struct GroupState {
 /// Called once, from the writer thread, when the write is durable or has failed.
 pub type Done = Box<dyn FnOnce(Result<(), Error>) + Send>;
 
-/// A storage error. Every variant except [`Error::Refused`] is final for this process.
+/// A storage error. Every variant except [`Error::Refused`] and [`Error::WrongRow`] is final for this process.
 #[derive(Debug, Clone, thiserror::Error)]
+#[non_exhaustive]
 pub enum Error {
     /// The store cannot be used, for example because its directory is not writable or has another format.
     #[error("{path}: {detail}")]
@@ -182,6 +184,16 @@ pub enum Error {
         /// The location of the damage.
         place: String,
         /// A description of the damage.
+        detail: String,
+    },
+    /// The store has read a row as it was written, but the row makes no sense to its reader. This bars one replica, while
+    /// other damage stops the node.
+    // Replicas hash this text when they compare their rows, so all releases must have the same one.
+    #[error("{place} is corrupt: {detail}")]
+    WrongRow {
+        /// The location of the row.
+        place: String,
+        /// A description of the fault.
         detail: String,
     },
     /// A failure has closed the store. All later writes fail, too.
@@ -263,7 +275,8 @@ pub trait Storage: StateRead {
         None
     }
 
-    /// Marks the store with a newer format, so that older builds refuse it. Blocks until the mark is durable.
+    /// Marks the store with a newer format, so that older builds refuse it. Blocks until the mark is durable. The first
+    /// write to a store of a format before 6 raises it to 6.
     fn raise_format(&self, _format: u16) -> Result<(), Error> {
         Ok(())
     }

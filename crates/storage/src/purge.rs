@@ -24,8 +24,8 @@ pub enum PurgeStep {
     ExpireSegments,
     /// Deletes all segments before that one. Refused while they have an entry of any group.
     DeleteSegments,
-    /// Replaces the files of the state that have deleted or overwritten pairs, and deletes the store that was set aside.
-    /// Reads and writes go on. A pin keeps its old files until it is dropped.
+    /// Replaces the files of the state that have deleted or overwritten pairs or name their keys, and deletes the store
+    /// that was set aside. Reads and writes go on. A pin keeps its old files until it is dropped.
     RewriteState,
     /// Deletes a group's pairs below this key, and frees their space without reading them. A file that also has many
     /// other pairs stays until its next merge. The key begins with the group's number. Nothing may write below the key

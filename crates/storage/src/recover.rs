@@ -194,6 +194,19 @@ pub(super) fn open_sled(dir: &Path, config: &sled::Config) -> Result<sled::Db, E
     }
 }
 
+/// Waits until sled has closed the database in `dir`, whose last handle this process has dropped.
+pub(super) fn wait_for_release(dir: &Path) -> io::Result<()> {
+    let file = File::options().write(true).open(dir.join(SLED_FILE))?;
+    let deadline = Instant::now() + RELEASE_WAIT;
+    loop {
+        match file.try_lock() {
+            Ok(()) => return file.unlock(),
+            Err(TryLockError::WouldBlock) if Instant::now() < deadline => std::thread::sleep(Duration::from_millis(1)),
+            Err(error) => return Err(error.into()),
+        }
+    }
+}
+
 /// sled writes a snapshot when it is opened. If a crash or a full disk interrupts that, sled later takes the torn file for
 /// its newest snapshot and reports corruption, although the previous one is still there.
 fn delete_unfinished_snapshots(dir: &Path) -> io::Result<()> {

@@ -12,7 +12,6 @@
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::disallowed_methods))]
 
-mod compat;
 #[cfg(feature = "prometheus")]
 mod exporter;
 pub mod limited;
@@ -33,12 +32,11 @@ pub use limited::Limited;
 pub use log::{Error, Exporter, Format, Options, init};
 pub use trace::{TraceId, Traceparent};
 
-/// For Quorate's own crates and macros. It is no API, and may change in any release.
+/// For Quorate's own crates. It is no API, and may change in any release.
 #[doc(hidden)]
 pub mod __private {
     #[cfg(feature = "log")]
     pub use crate::log::{check_filter, queue::Stderr};
-    pub use metrics;
 
     /// The name of the running program.
     pub mod program {

@@ -35,6 +35,7 @@ pub struct Options {
 /// The form of a log line.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
+#[non_exhaustive]
 pub enum Format {
     /// For people; coloured when stderr is a terminal.
     #[default]

@@ -6,7 +6,8 @@ const DEFAULT_NAME: &str = "quorate";
 /// The marks with which our texts begin a command.
 const QUOTES: [&str; 3] = ["`", "“", "<code>"];
 /// An app's program lacks these commands of the included apps, so they keep their name.
-const ONLY_IN_QUORATE: [&str; 8] = ["bench", "demo", "documents", "erase", "mirror", "queues", "reconcile", "sagas"];
+const ONLY_IN_QUORATE: [&str; 9] =
+    ["bench", "demo", "documents", "erase", "mirror", "queues", "reconcile", "sagas", "webhooks"];
 
 static NAME: OnceLock<String> = OnceLock::new();
 

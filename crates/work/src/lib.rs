@@ -20,7 +20,6 @@
 
 mod api;
 pub mod app;
-mod compat;
 mod console;
 mod dispatcher;
 pub mod documents;

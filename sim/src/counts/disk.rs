@@ -2,7 +2,7 @@
 
 use crate::world_clock;
 use bytes::Bytes;
-use quorate::entity::GroupId;
+use quorate_entity::GroupId;
 use quorate_storage::{
     DiskSpace, Done, EntryRecord, Error, GroupState, Options, SledStorage, StateChanges, StateRead, Storage, Write,
 };

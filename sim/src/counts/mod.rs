@@ -16,11 +16,9 @@ use crate::{
 };
 use futures::future::join_all;
 use meter::Meter;
-use quorate::{
-    Cluster, Config,
-    cluster::{Environment, Phase},
-};
+use quorate::{Cluster, Config};
 use quorate_net::{membership, transport::memory::Network};
+use quorate_runtime::cluster::{Environment, Phase};
 use quorate_storage::Storage;
 use serde_json::Value;
 use std::{ops::Range, path::PathBuf, sync::Arc, time::Duration};
@@ -87,7 +85,8 @@ async fn start_nodes(network: &Network, stores: &[Arc<dyn Storage>], configure: 
         config.node.seeds = (0..stores.len()).map(address).collect();
         configure(&mut config);
         let environment = Environment { storage, network: network.clone(), gossip: Some(gossip.clone()) };
-        let builder = quorate::work::register(quorate::shop::register(Cluster::simulated(config, environment)));
+        let builder =
+            Cluster::simulated(config, environment).app(quorate::shop::Shop::new()).app(quorate::work::Work::new());
         nodes.push(builder.start().await.expect("a node starts"));
     }
     let is_ready = || nodes.iter().all(|node| *node.phase().borrow() == Phase::Ready);

@@ -11,11 +11,15 @@ use std::ops::Range;
 use tower::ServiceExt;
 
 const DOCUMENT: &str = r#"{"name":"Ada","email":"ada@example.com","plan":"team","seats":12,"tags":["new","paid"]}"#;
+/// The endings of the SKUs in a client's basket.
+const BASKET_LINES: [&str; 3] = ["-a", "-b", "-c"];
 
 #[derive(Clone, Copy, clap::ValueEnum)]
 pub enum Workload {
     /// An order with one item, until it is confirmed
     Order,
+    /// An order with three items, until it is confirmed
+    Basket,
     /// The write of a new document
     Document,
     /// A linearizable read of a stock
@@ -59,6 +63,13 @@ impl Client {
             Workload::Order | Workload::Read => {
                 client.send("PUT", &format!("/v1/inventory/sku-{number}"), &[], r#"{"on_hand":1000000}"#).await;
             }
+            Workload::Basket => {
+                for line in BASKET_LINES {
+                    client
+                        .send("PUT", &format!("/v1/inventory/sku-{number}{line}"), &[], r#"{"on_hand":1000000}"#)
+                        .await;
+                }
+            }
             Workload::Step => {
                 client.send("PUT", &format!("/v1/workflows/fulfil/{number}"), &[], "{}").await;
                 let lease = r#"{"kind":"fulfil","max":1,"wait":"20s","lease":"5m"}"#;
@@ -73,7 +84,8 @@ impl Client {
         for round in rounds {
             let key = format!("{}-{round}", self.number);
             match self.workload {
-                Workload::Order => self.order(&key).await,
+                Workload::Order => self.order(&key, &[""]).await,
+                Workload::Basket => self.order(&key, &BASKET_LINES).await,
                 Workload::Document => _ = self.send("PUT", &format!("/v1/documents/users/{key}"), &[], DOCUMENT).await,
                 Workload::Read => _ = self.send("GET", &format!("/v1/inventory/sku-{}", self.number), &[], "").await,
                 Workload::Task => self.task(&key).await,
@@ -83,10 +95,12 @@ impl Client {
         self
     }
 
-    async fn order(&self, key: &str) {
+    async fn order(&self, key: &str, lines: &[&str]) {
+        let number = self.number;
+        let item = |line| format!(r#"{{"sku":"sku-{number}{line}","quantity":1,"unit_price":1999}}"#);
+        let items = lines.iter().map(item).collect::<Vec<_>>().join(",");
         let order = format!(
-            r#"{{"customer_id":"cus_{0}","items":[{{"sku":"sku-{0}","quantity":1,"unit_price":1999}}],"currency":"USD","payment_method":"pm_card_ok"}}"#,
-            self.number
+            r#"{{"customer_id":"cus_{number}","items":[{items}],"currency":"USD","payment_method":"pm_card_ok"}}"#
         );
         let answer = self.send("POST", "/v1/orders", &[("idempotency-key", key), ("prefer", "wait=30")], order).await;
         assert_eq!(parse::<Status>(&answer).status, "confirmed");

@@ -16,6 +16,7 @@ mod queues;
 mod runs;
 mod staff;
 mod tokens;
+mod webhooks;
 
 pub use erasure::CURRENCY as ERASURE_CURRENCY;
 
@@ -64,6 +65,7 @@ enum Load {
     /// So does this one.
     Staff,
     Hooks,
+    Webhooks,
 }
 
 impl Loads {
@@ -83,11 +85,13 @@ impl Loads {
             ("TOKENS", Load::Tokens(Tokens::default())),
             ("STAFF", Load::Staff),
             ("HOOKS", Load::Hooks),
+            ("WEBHOOKS", Load::Webhooks),
         ] {
             let client = Arc::new(Client::new(world, name.to_owned(), random.random(), stop.clone()));
             let is_chosen = match load {
                 Load::Attempts => world.settings.is_planned,
                 Load::Staff => seed % 5 == 2,
+                Load::Webhooks => seed % 4 == 1,
                 _ => random.random_bool(WORLDS_SHARE),
             };
             if !is_chosen {
@@ -155,6 +159,7 @@ impl Load {
             Self::Attempts => attempts::run(&client).await,
             Self::Staff => staff::run(&client).await,
             Self::Hooks => hooks::run(&client).await,
+            Self::Webhooks => webhooks::run(&client).await,
         }
     }
 
@@ -166,6 +171,7 @@ impl Load {
             Self::Erasure(load) => load.check(client).await,
             Self::Tokens(load) => load.check(client).await,
             Self::Hooks => hooks::check(client).await,
+            Self::Webhooks => webhooks::check(client).await,
             // The feed's check needs the writes of all other loads.
             Self::Feed(_) | Self::Attempts | Self::Staff => {}
         }
@@ -178,6 +184,7 @@ impl Load {
             Self::Runs(load) => load.check_restored(client, requested).await,
             Self::Erasure(load) => load.check_reads(client, requested).await,
             Self::Feed(load) => load.check_restored(client).await,
+            Self::Webhooks => webhooks::check_restored(client).await,
             // A backup has no tokens.
             Self::Tokens(_) | Self::Attempts | Self::Hooks | Self::Staff => {}
         }

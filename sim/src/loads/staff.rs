@@ -8,9 +8,9 @@ use super::{
     erasure::CURRENCY,
 };
 use crate::counters;
-use quorate::shop::{Payment, payment::Command};
+use quorate::shop::Payment;
 use quorate_chaos::check::account;
-use quorate_runtime::__private::Feature;
+use quorate_shop::payment::Command;
 use serde_json::{Value, json};
 use std::{ops::RangeInclusive, time::Duration};
 use tokio::time::{sleep, timeout};
@@ -80,16 +80,9 @@ async fn put_stock(client: &Client, skus: &[String], on_hand: i64) {
 async fn compete_for_a_delivery(client: &Client, skus: &[String]) -> Value {
     counters::count(BACKORDERS);
     put_stock(client, skus, 0).await;
-    let was_upgraded = support(client, Feature::QueuedBaskets).all(|is_supported| is_supported);
     let backorder = || place(client, skus, json!({"payment": "external", "backorder": true}));
     let orders: [Value; 2] = tokio::join!(backorder(), backorder()).into();
     let [one, other] = orders.map(|order| format!("/v1/orders/{}", text(&order["id"])));
-    // A backorder from before an upgrade and one from after it may wait for each other until a further delivery.
-    if !was_upgraded && support(client, Feature::QueuedBaskets).any(|is_supported| is_supported) {
-        cancel(client, &other).await;
-        put_stock(client, skus, UNITS).await;
-        return client.until(&one, is_served).await;
-    }
     put_stock(client, skus, UNITS).await;
     // If they block each other, the load does not end.
     let (served, waiting) = tokio::select! {
@@ -108,11 +101,6 @@ async fn cancel(client: &Client, order: &str) {
 
 fn is_served(order: &Value) -> bool {
     order["status"] == "confirmed"
-}
-
-/// For each node that runs, whether it uses the feature.
-fn support(client: &Client, feature: Feature) -> impl Iterator<Item = bool> {
-    client.world.nodes().into_iter().map(move |up| up.cluster.supports(feature))
 }
 
 /// Returns the order that has got the units.
@@ -205,17 +193,8 @@ impl<'a> Sale<'a> {
         }
     }
 
-    /// False until a rolling upgrade has ended.
-    fn has_accounts(&self) -> bool {
-        let world = &self.client.world;
-        let nodes: Vec<_> = (0..world.size()).filter_map(|machine| world.node(machine)).collect();
-        !nodes.is_empty() && nodes.iter().all(|up| up.cluster.supports(Feature::Accounts))
-    }
-
     async fn pay(&mut self) {
-        if self.has_accounts() {
-            self.correct_invoice().await;
-        }
+        self.correct_invoice().await;
         self.paid = self.part_of("amount_due");
         self.send("POST", "payments", json!({"amount": money(self.paid)})).await;
     }

@@ -21,19 +21,26 @@ use std::{
 };
 
 const ERASURES: &str = "/admin/v1/erasures";
+const RECORDS: &str = "/admin/v1/restore/erasures";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Time for the orders that were in progress during the backup to settle.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// The records that the backup may lack, from its own store and the `named` one. `None` if there is neither.
+/// The records that the backup may lack, from its own store and the `named` one. Without either, they come from the
+/// cluster's store. `None` if no store is known to belong to the backup.
 pub(super) async fn read(
+    client: &Client,
     source: &Source,
     named: Option<&str>,
     backup: &BackupHeader,
 ) -> Result<Option<Vec<Erased>>, Failure> {
     let own = match source {
         Source::Store { store, .. } => Some(store.clone()),
+        Source::File(_) if named.is_none() => {
+            let needed = Erased::after(of_cluster(client).await?, backup);
+            return Ok((!needed.is_empty()).then_some(needed));
+        }
         Source::File(_) => None,
     };
     let mut found: Option<Vec<Erased>> = None;
@@ -41,6 +48,20 @@ pub(super) async fn read(
         found.get_or_insert_default().extend(store.erasures_after(backup).await.map_err(unreadable)?);
     }
     Ok(found)
+}
+
+/// The node reads its own store, which this machine may not reach. A program without erasures has no records.
+async fn of_cluster(client: &Client) -> Result<Vec<Erased>, Failure> {
+    let response = client.get(RECORDS).await.map_err(|error| failure(&error))?;
+    if response.status == 404 {
+        return Ok(Vec::new());
+    }
+    let mut answer = match accept(&client.url(), RECORDS, &response) {
+        Err(refusal) if response.status == 409 => return Err(unreadable_records(&refusal)),
+        answer => answer?,
+    };
+    let records = answer.get_mut("data").map(Value::take).unwrap_or_default();
+    serde_json::from_value(records).map_err(|error| unreadable_records(&error))
 }
 
 /// Returns the number of erasures that the cluster lacked. Waits for each at most `timeout`.
@@ -139,11 +160,15 @@ fn unreadable(error: Error) -> Failure {
         Error::Empty { store } => Failure::usage(format!(
             "{store} has no backups and no erasures; nothing was sent: give --erasures the old cluster's `backup.to`"
         )),
-        error => Failure::operation(format!(
-            "the record of erasures cannot be read: {error}; nothing was sent, because erased people would be back: \
-             repair it, or move a damaged file away and repeat its erasure after the restore"
-        )),
+        error => unreadable_records(&error),
     }
+}
+
+fn unreadable_records(error: &dyn std::fmt::Display) -> Failure {
+    Failure::operation(format!(
+        "the record of erasures cannot be read: {error}; nothing was sent, because erased people would be back: repair \
+         it, or move a damaged file away and repeat its erasure after the restore"
+    ))
 }
 
 fn incomplete(erasure: &str, failure: Failure) -> Failure {

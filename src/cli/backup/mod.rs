@@ -153,8 +153,8 @@ fn print_restored(summary: &Summary, answer: &Value) -> Result<(), Failure> {
     // Only the included apps have erasures.
     if repeated.is_none() && cfg!(any(feature = "shop", feature = "work")) {
         output::note(
-            "people who were erased after this backup are back: to erase them again, repeat the command with \
-             --erasures STORE, the old cluster's `backup.to`",
+            "no record of later erasures was found: if people were erased after this backup, they are back. To erase \
+             them again, repeat the command with --erasures STORE, the old cluster's `backup.to`",
         );
     }
     let taken_at = summary.taken_at();
@@ -264,19 +264,22 @@ fn interrupted(bytes: u64) -> Failure {
     ))
 }
 
-/// Returns a summary of the backup, and the answer of the node. The answer gets the suspended tokens. If there is a
-/// record of erasures, it also gets the number of those that were repeated.
+/// Returns a summary of the backup, and the answer of the node. The answer gets the suspended tokens and webhook
+/// endpoints. If there is a record of erasures, it also gets the number of those that were repeated.
 async fn put_back(args: &args::Restore, source: &BackupSource) -> Result<(Summary, Value), Failure> {
     let client = client(&args.operator.target).await?;
     let source = Source::choose(source, !args.operator.json).await?;
     let summary = check(&source).await?;
-    let erased = erasures::read(&source, args.erasures.as_deref(), &summary.contents.header).await?;
+    let erased = erasures::read(&client, &source, args.erasures.as_deref(), &summary.contents.header).await?;
     let mut answer = send(&client, &source).await?;
     if !answer.is_object() {
         return Ok((summary, answer));
     }
     if let Some(suspended) = review::suspended_tokens(&client).await {
         answer["suspended_tokens"] = suspended.into();
+    }
+    if let Some(suspended) = review::suspended_endpoints(&client).await {
+        answer["suspended_webhook_endpoints"] = suspended.into();
     }
     if let Some(erased) = erased {
         match erasures::repeat(&client, &erased, args.operator.target.timeout).await {

@@ -1,8 +1,8 @@
-//! The things that an operator must review after a restore: settings that differ, and suspended tokens.
+//! The things that an operator must review after a restore: settings that differ, and suspended tokens and webhook endpoints.
 
 use crate::cli::{
     Failure,
-    operator::{accept, blocked_work, failure, list, text},
+    operator::{accept, blocked_work, endpoints, failure, list, text},
     output, tokens,
 };
 use hyper::Method;
@@ -37,6 +37,17 @@ pub(super) async fn suspended_tokens(client: &Client) -> Option<Vec<Value>> {
     }
 }
 
+/// Like [`suspended_tokens`].
+pub(super) async fn suspended_endpoints(client: &Client) -> Option<Vec<Value>> {
+    match endpoints::suspended(client).await {
+        Ok(suspended) => Some(suspended),
+        Err(failure) => {
+            output::note(&format!("warning: {}; run `quorate status`", endpoints::unknown(&failure)));
+            None
+        }
+    }
+}
+
 /// Prints all that needs a review to stderr, because scripts expect one line on stdout. The work that waits comes last.
 pub(super) fn print(answer: &Value) {
     let suspended = list(&answer["suspended_tokens"]);
@@ -54,6 +65,11 @@ pub(super) fn print(answer: &Value) {
 }
 
 pub(super) fn warn_of_blocked_work(answer: &Value) {
+    let suspended = list(&answer["suspended_webhook_endpoints"]);
+    if !suspended.is_empty() {
+        output::note(&format!("warning: {}", endpoints::ADVICE));
+        suspended.iter().for_each(|endpoint| output::note(&format!("  {}", endpoints::render(endpoint))));
+    }
     for difference in list(&answer["differing_settings"]).iter().filter(|difference| difference["blocks"].is_string()) {
         output::note(&format!("warning: {}", blocked_work(difference)));
     }

@@ -13,10 +13,8 @@ use futures::StreamExt;
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use quorate_entity::{ClusterId, ShardId};
-use quorate_runtime::{
-    cluster::backup::{BackupId, BackupWriter, STATE_FORMAT, ShardHead},
-    replica::backup::{Pairs, encode_chunk},
-};
+use quorate_runtime::cluster::backup::{BackupId, BackupWriter, STATE_FORMAT, ShardHead};
+use quorate_runtime::replica::backup::{Pairs, encode_chunk};
 use std::{
     fs, io,
     os::unix::fs::PermissionsExt as _,
@@ -238,9 +236,10 @@ async fn taker(answer: impl Fn() -> Response + Clone + Send + Sync + 'static) ->
 #[tokio::test]
 async fn a_whole_file_is_sent_as_it_is() {
     let (dir, bytes) = (dir(), whole());
-    let said = json!({"backup": format!("{:032x}", 0xb), "shards": 2, "pairs": 600});
+    let mut said = json!({"backup": format!("{:032x}", 0xb), "shards": 2, "pairs": 600});
     let answer = said.clone();
     let (url, sent) = taker(move || Json(answer.clone()).into_response()).await;
+    said["suspended_webhook_endpoints"] = json!([]);
     let (summary, answer) = restore_to(&url, &written(&dir, &bytes)).await.expect("restored");
     assert_eq!((summary.contents.pairs, summary.taken_at(), answer), (600, TAKEN_AT.to_owned(), said));
     assert!(*sent.lock().await == bytes);

@@ -37,6 +37,12 @@ impl Plan {
             let listen = format!("127.0.0.1:{}", nth_port(args.cluster_port, i, "--cluster-port")?);
             nodes.push(Node::new(&name, args.data_dir.join(&name), listen, http));
         }
+        // Without a choice, nodes that serve the network would refuse the sandbox's cards.
+        let has_gateway = is_set("QUORATE__GATEWAY__KIND");
+        if cfg!(feature = "shop") && !has_gateway && !quorate_runtime::config::is_loopback(host) {
+            let sandbox = ["--set", "gateway.kind=sandbox"].map(str::to_owned);
+            nodes.iter_mut().for_each(|node| node.options.extend_from_slice(&sandbox));
+        }
         Ok(Self::with_seeds(nodes, &args.data_dir))
     }
 
@@ -59,7 +65,7 @@ impl Plan {
         let options = ["--seeds", &seeds.join(","), "--secret-file", &secret.display().to_string()].map(str::to_owned);
         nodes.iter_mut().for_each(|node| node.options.extend_from_slice(&options));
         // A node takes the size of its cluster from the seeds, and these are not all nodes.
-        if nodes.len() > SEEDS_MAX && std::env::var_os("QUORATE__CLUSTER__SHARDS").is_none() {
+        if nodes.len() > SEEDS_MAX && !is_set("QUORATE__CLUSTER__SHARDS") {
             let shards = ["--set".to_owned(), format!("cluster.shards={}", default_shards(nodes.len()))];
             nodes.iter_mut().for_each(|node| node.options.extend_from_slice(&shards));
         }
@@ -126,6 +132,10 @@ Ctrl-C drains and stops the cluster; its data stays in {}.
 
 fn count(nodes: usize) -> String {
     if nodes == 1 { "1 node".into() } else { format!("{nodes} nodes") }
+}
+
+fn is_set(variable: &str) -> bool {
+    std::env::var(variable).is_ok_and(|value| !crate::config::is_empty_value(&value))
 }
 
 fn nth_port(base: u16, i: u16, flag: &str) -> Result<u16, Failure> {

@@ -68,6 +68,9 @@ pub(super) async fn run(args: Mirror) -> Result<(), Failure> {
 }
 
 fn secret(text: &str) -> Result<Secret, String> {
+    if text.trim().is_empty() {
+        return Err("it is empty; write postgresql:// to take everything from the variables of psql".into());
+    }
     Ok(Secret::new(text))
 }
 

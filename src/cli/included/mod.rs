@@ -39,7 +39,7 @@ trait Commands: Subcommand + FromArgMatches {
 pub(super) fn program() -> Program {
     let program = Program::new("quorate", env!("CARGO_PKG_VERSION"))
         .about("An actor-based clustered runtime: one binary, no broker, no database to run beside it")
-        .node(|builder| builder.app(crate::cluster::AppBuilder::share_runtime));
+        .node(|builder| builder.map_runtime(quorate_runtime::Builder::share_runtime));
     with_commands::<Command>(work::add_to(shop::add_to(program)))
 }
 

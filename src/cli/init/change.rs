@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     cli::Failure,
-    config::{Override, given_values},
+    config::{Override, given_values, is_empty_value},
 };
 use std::collections::BTreeSet;
 
@@ -28,6 +28,9 @@ pub struct Change {
 
 impl Change {
     pub fn of(args: &Init, dir: &Directory) -> Result<Self, Failure> {
+        if let Some((key, _)) = args.set.iter().find(|(_, value)| is_empty_value(value)) {
+            return Err(Failure::usage(format!("`{key}` (--set) is empty; give a value, or [] for an empty list")));
+        }
         let overrides = args.set.iter().map(|(key, value)| Override::new(key, value, "--set")).collect();
         let given = plan::given_settings(given_values(args.config.as_deref(), overrides)?)?;
         let (of_nodes, of_cluster): (Settings, Settings) =
@@ -44,6 +47,11 @@ impl Change {
         change.set(of_cluster, args.nodes.is_empty())?;
         change.plan.add_nodes(&args.nodes, &of_nodes)?;
         change.predecessor = predecessor.map(|old| old.pass_on(&mut change.plan));
+        if cfg!(feature = "shop") && change.is_first() {
+            // A predecessor without the key is from a release whose default was the sandbox.
+            let kind = if change.predecessor.is_some() { "sandbox" } else { "none" };
+            change.plan.settings.entry("gateway.kind".into()).or_insert_with(|| kind.into());
+        }
         for host in &args.balancer {
             if !change.plan.balancer.contains(host) {
                 change.plan.balancer.push(host.clone());

@@ -126,6 +126,9 @@ fn defect_of_list(name: &str, text: &str, plan: &Plan) -> Option<String> {
     if let Some(address) = planned.iter().find(|one| !addresses(text).any(|address| address == *one)) {
         return Some(format!("lacks {address}"));
     }
+    if name == HAPROXY && !text.contains("backend keyed") {
+        return Some("lacks `backend keyed`, so it can report a write as refused although it has taken effect".into());
+    }
     let has_host_names = plan.nodes.iter().any(|node| !node.host.is_ip_address());
     (name == HAPROXY && has_host_names && !text.contains("init-addr"))
         .then(|| "lacks `init-addr`, so HAProxy does not start while a host name has no address".into())

@@ -19,6 +19,7 @@ const RESERVED_NAMES: [&str; 5] = ["admin", "authority", "haproxy", "prometheus"
 /// The command itself sets the keys that begin with these words.
 const OWN_KEYS: [&str; 7] =
     ["node.name", "node.advertise", "node.seeds", "cluster.secret", "transport.tls.", "http.tls.", "http.tokens"];
+const GATEWAY_SECRETS: [&str; 2] = ["QUORATE__GATEWAY__API_KEY", "QUORATE__GATEWAY__WEBHOOK_SECRET"];
 /// The keys with the addresses on which a node listens.
 pub const LISTEN_KEYS: [&str; 2] = ["node.listen", "node.http"];
 /// The keys that name a file in a node's folder.
@@ -199,11 +200,12 @@ impl Plan {
                 "--set, --config or DIR/cluster.toml",
             )
         };
-        // The nodes may get this key from their environment. It is then in no file, and later runs go without it.
-        let variable = "QUORATE__GATEWAY__API_KEY";
-        let key = if chooses_gateway { std::env::var(variable).ok() } else { Some("unknown".to_owned()) };
-        let gateway_key = key.filter(|_| cfg!(feature = "shop")).map(|key| (variable.to_owned(), key)).into_iter();
-        let own = Loaded::load(None, gateway_key, self.settings_of(node).into_iter().map(flag))?.config.node;
+        // The nodes may get these secrets from their environment. They are then in no file, and later runs go without them.
+        let secrets = GATEWAY_SECRETS.into_iter().filter(|_| cfg!(feature = "shop")).filter_map(|variable| {
+            let value = if chooses_gateway { std::env::var(variable).ok()? } else { "unknown".to_owned() };
+            Some((variable.to_owned(), value))
+        });
+        let own = Loaded::load(None, secrets, self.settings_of(node).into_iter().map(flag))?.config.node;
         for (key, address, port) in [("node.listen", own.listen, CLUSTER_PORT), ("node.http", own.http, HTTPS_PORT)] {
             if !address.ends_with(&format!(":{port}")) {
                 return Err(Failure::usage(format!("`{key}` = {address}: the other files expect the port {port}")));

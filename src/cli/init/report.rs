@@ -186,10 +186,18 @@ fn first_notes(dir: &Directory, change: &Change) -> Vec<String> {
     }
     // An app's own program has another name, and no shop.
     let has_shop = cfg!(feature = "cli") && program::name() == env!("CARGO_PKG_NAME");
-    if has_shop && plan.settings.get("gateway.kind").is_none_or(|kind| kind.as_str() == Some("sandbox")) {
+    let gateway = plan.settings.get("gateway.kind").and_then(toml::Value::as_str);
+    if has_shop && gateway == Some("none") {
+        notes.push(format!(
+            "Card payments are refused until you choose a gateway. Put `gateway.kind` and its secrets into a file, and\n  \
+             run:  {init} --config FILE\n  \
+             For trials that move no money, run:  {init} --set gateway.kind=sandbox"
+        ));
+    }
+    if has_shop && gateway == Some("sandbox") {
         notes.push(format!(
             "Payments go to the sandbox, which moves no money. For a real gateway, put `gateway.kind` and\n  \
-             `gateway.api_key` into a file, and run:  {init} --config FILE"
+             its secrets into a file, and run:  {init} --config FILE"
         ));
     }
     if store(plan).is_none() {

@@ -1,17 +1,11 @@
 //! The lines of `quorate status` about backups, certificates, and the settings of a restored cluster.
 
-use super::{Failure, list, text};
+use super::{Failure, endpoints, list, text};
 use serde_json::Value;
-
-const OLDER_NODE: &str = "unknown: this node runs an older release";
 
 /// The time of the last good backup, and the state of the schedule.
 pub(super) fn render_backups(status: &Value) -> String {
-    let backups = match status.get("backups") {
-        None => return OLDER_NODE.into(),
-        Some(Value::Null) => return "unknown until all nodes run this release".into(),
-        Some(backups) => backups,
-    };
+    let backups = &status["backups"];
     let last = backups["last_good_at"].as_str().unwrap_or("none");
     if backups["failure"].is_object() {
         format!("{last}; scheduled backups FAIL")
@@ -26,7 +20,7 @@ pub(super) fn render_backups(status: &Value) -> String {
 
 /// The end of the certificate that ends first.
 pub(super) fn render_certificates(status: &Value) -> String {
-    let Some(certificates) = status.get("certificates") else { return OLDER_NODE.into() };
+    let certificates = &status["certificates"];
     let Some(first) = list(certificates).iter().min_by_key(|certificate| certificate["not_after"].as_str()) else {
         return "none".into();
     };
@@ -44,11 +38,14 @@ pub(super) fn render_unaccepted(status: &Value) -> impl Iterator<Item = String> 
     list(&status["unaccepted_settings"]).iter().map(render)
 }
 
-/// Fails if work waits for a setting, or if a certificate has expired. The other findings are only warnings, so that they
+/// Fails if work waits after a restore, or if a certificate has expired. The other findings are only warnings, so that they
 /// stop no rolling restart.
 pub(super) fn check(status: &Value) -> Result<(), Failure> {
     if let Some(setting) = list(&status["unaccepted_settings"]).first() {
         return Err(Failure::operation(blocked_work(setting)));
+    }
+    if !list(&status["suspended_webhook_endpoints"]).is_empty() {
+        return Err(Failure::operation(endpoints::ADVICE));
     }
     match list(&status["certificates"]).iter().find(|certificate| certificate["state"] == "expired") {
         Some(expired) => Err(Failure::operation(format!(
@@ -81,11 +78,9 @@ mod tests {
             (json!({"scheduled": true, "last_good_at": "T1", "overdue": true}), "T1; the next one is OVERDUE"),
             (json!({"scheduled": true, "failure": {}, "overdue": true}), "none; scheduled backups FAIL"),
             (json!({"scheduled": false}), "none; no backups are scheduled: set `backup.to`"),
-            (Value::Null, "unknown until all nodes run this release"),
         ] {
             assert_eq!(render_backups(&json!({"backups": backups})), line);
         }
-        assert_eq!(render_backups(&json!({})), OLDER_NODE);
     }
 
     #[test]

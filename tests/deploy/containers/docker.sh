@@ -1,6 +1,6 @@
 # Sourced by the tests in this folder. Runs the calling script again as root of its own namespaces, with a Docker of its own.
-# They end with the script, and so does everything in them. Needs root, docker.io and docker-compose, but no running Docker
-# and no internet. The first argument is the binary under test, target/debug/quorate if there is none.
+# They end with the script, and so does everything in them. Needs root, docker.io, docker-compose, openssl and prometheus,
+# but no running Docker and no internet. The first argument is the binary under test, target/debug/quorate if there is none.
 
 if (($$ != 1)); then
     binary=${1:-target/debug/quorate}
@@ -64,10 +64,15 @@ quorate_image() {
 strip "$binary" -o "$work/stripped"
 image gcr.io/distroless/cc-debian12:nonroot "$work/stripped"
 image haproxy:3.2 /usr/sbin/haproxy --change 'CMD ["haproxy", "-db", "-f", "/usr/local/etc/haproxy/haproxy.cfg"]'
+image prom/prometheus:v3.5.0 "$(command -v prometheus)" \
+    --change 'CMD ["prometheus", "--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/prometheus"]'
 quorate_image "$binary" quorate:local
 
 cp -r cluster-config "$work"
-echo "QUORATE__CLUSTER__SECRET=$(head -c 32 /dev/urandom | sha256sum | cut -c 1-64)" >"$work/cluster-config/secret"
+# A checkout may have the secrets of a real cluster.
+rm -rf "$work"/cluster-config/{secret,tokens,certs}
+"$work/cluster-config/make-secrets.sh"
+echo QUORATE__GATEWAY__KIND=sandbox >>"$work/cluster-config/secret"
 
 healthy() { [[ $(docker inspect --format '{{.State.Health.Status}}' "$(compose ps --quiet "$1")") == healthy ]]; }
 
@@ -77,9 +82,10 @@ order() {
         "customer_id": "alice", "currency": "USD", "payment_method": "pm_card_ok",
         "items": [{"sku": "mug", "quantity": 1, "unit_price": 1999}]}' | grep -om 1 'ord_[^"]*' | head -n 1
 }
-curl=()
+curl=(-H "authorization: Bearer $(cat "$work/cluster-config/tokens/shop")")
 proxy=http://127.0.0.1:8000
 json='content-type: application/json'
+needs_token() { [[ $(curl -s -o /dev/null -w '%{http_code}' "$1/v1/orders") == 401 ]]; }
 put_in_stock() { curl -sf "${curl[@]}" -X PUT "$proxy/v1/inventory/mug" -H "$json" -d '{"on_hand": 100000}'; }
 acknowledged=$work/acknowledged
 touch "$acknowledged"

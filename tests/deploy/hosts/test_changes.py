@@ -213,6 +213,19 @@ def test_key_from_the_environment_is_needed_only_when_the_gateway_is_chosen(lab)
     assert "api_key" not in contents(lab)["n1/node.toml"] + (lab.folder / "new/n2/node.toml").read_text()
 
 
+def test_empty_setting_is_refused(lab):
+    lab.init("--node=n1=a.test", "--set=backup.to=/srv/b")
+    assert "`backup.to` (--set) is empty" in lab.run("init", lab.files, "--set=backup.to=").stderr
+
+
+def test_balancer_that_can_hide_an_unknown_outcome_is_named(lab):
+    lab.init("--node=n1=a.test")
+    balancer = lab.files / "haproxy/haproxy.cfg"
+    balancer.write_text(balancer.read_text().replace("backend keyed", "backend other"))
+    lab.init()
+    assert "backend keyed" in (lab.files / "haproxy/haproxy.cfg.new").read_text()
+
+
 def test_directory_of_the_first_release_is_brought_up_to_date(lab):
     lab.init("--node=n1=a.test", "--set=backup.to=/srv/b")
     edit(lab, "haproxy/haproxy.cfg", " init-addr last,libc,none", "")
@@ -223,10 +236,23 @@ def test_directory_of_the_first_release_is_brought_up_to_date(lab):
     assert_complete(lab)
 
 
+def test_directory_without_a_gateway_keeps_the_sandbox(lab):
+    lab.init(*nodes(1))
+    assert settings(lab.files, "n1")["gateway"] == {"kind": "none"}
+    edit(lab, "n1/node.toml", '[gateway]\nkind = "none"\n', "")
+    edit(lab, "cluster.toml", '"gateway.kind" = "none"\n', "")
+    lab.init()
+    lab.init(*nodes(2))
+    assert ["gateway" in settings(lab.files, name) for name in ("n1", "n2")] == [False, False]
+    lab.ask("init", lab.folder / "new", "--like", lab.files, *nodes(1))
+    assert settings(lab.folder / "new", "n1")["gateway"] == {"kind": "sandbox"}
+
+
 def test_successor_has_the_settings_authority_and_tokens_but_another_secret(lab):
     first = ["--set=backup.to=/srv/b", "--set=node.zone=a", "--set=node.http=192.0.2.1:8080", "--balancer=shop.example"]
     lab.init(*nodes(1), *first)
-    edit(lab, "n1/node.toml", "[node]", "[gateway]\nwebhook_secret = 'whsec_local'\n[node]\nreplace = true")
+    edit(lab, "n1/node.toml", "[gateway]", "[gateway]\nwebhook_secret = 'whsec_local'")
+    edit(lab, "n1/node.toml", "[node]", "[node]\nreplace = true")
     before = contents(lab)
     new = lab.folder / "new"
     assert lab.ask("init", new, "--like", lab.files, "--node=n1=192.0.2.4", *nodes(2))["problems"] == []

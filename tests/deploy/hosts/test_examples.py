@@ -22,7 +22,7 @@ EXAMPLES = ROOT / "examples"
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
     with Lab(tmp_path_factory.mktemp("examples")) as lab:
-        lab.init(*nodes(1), *QUICK)
+        lab.init(*nodes(1), *QUICK, "--set=gateway.kind=sandbox")
         lab.start_node(1)
         lab.wait_ready(1)
         yield lab

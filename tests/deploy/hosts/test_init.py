@@ -89,9 +89,11 @@ def test_bad_input_changes_nothing(lab, arguments, words):
         lab.init(*nodes(1))
 
 
-def test_first_run_names_the_sandbox_the_missing_backups_and_the_shards(lab):
+def test_first_run_names_the_missing_gateway_the_missing_backups_and_the_shards(lab):
     said = lab.run("init", lab.files, *nodes(1, 2, 3, 4)).stdout
-    for words in ("sandbox", "--config FILE", "No backup", "--set backup.to=", "6 shards", "--set cluster.shards="):
+    for words in ("Card payments are refused", "sandbox", "--config FILE"):
+        assert words in said
+    for words in ("No backup", "--set backup.to=", "6 shards", "--set cluster.shards="):
         assert words in said
     assert lab.init()["notes"] == []
     chosen = ["gateway.kind=http", "gateway.base_url=http://127.0.0.1:9", "gateway.api_key=k", "backup.to=s3://b/p"]

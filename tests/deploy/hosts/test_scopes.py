@@ -92,7 +92,7 @@ def test_each_grpc_call(lab, scope):
                     "DocumentService": covering(name, "documents"),
                     "OrderService": {"checkout"} if method.name in ("PlaceOrder", "GetOrder") else set(),
                 }[method.containing_service.name]
-                values = {"queue": name, "collection": name, "id": f"tsk_{name}.1", "payload": "1"}
+                values = {"queue": name, "collection": name, "id": f"tsk_{name}.1", "payload": "1", "payment_id": "1"}
                 fields = {field: value for field, value in values.items() if field in method.input_type.fields_by_name}
                 if method.name == "EnqueueTasks":
                     fields = {"tasks": [{"queue": queue, "payload": "1"} for queue in ("own", name)]}

@@ -34,6 +34,7 @@ parcels: list[str]
 # These belong to the reader's program, or to other libraries.
 Order: Any
 carrier: Any
+cart: Any
 load: Any
 search: Any
 sentry_sdk: Any

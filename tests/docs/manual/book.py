@@ -5,11 +5,8 @@
 The site is written to WORK/site. It has the layout of the repository, and includes each file outside of docs/ that a
 page links. So every relative link works unchanged, and the site needs no other server.
 
-docs/SUMMARY.md is the navigation, and redirects.txt has the old addresses of pages that are gone. A page in docs/ that
-the navigation does not list forwards from an old address, too, and also does so in a checkout. The first link of that
-page is the new address, and each `<a id>` before another link forwards one anchor.
-
-The pages for contributors stay out of the site. A link to one becomes its text, followed by the page's path.
+docs/SUMMARY.md is the navigation. The pages for contributors stay out of the site. A link to one becomes its text,
+followed by the page's path.
 """
 
 import json
@@ -28,29 +25,24 @@ SUMMARY = "docs/SUMMARY.md"
 FIRST_PAGE = "docs/README.html"
 FOR_CONTRIBUTORS = ("docs/internals/", "CONTRIBUTING.md")
 LINK = re.compile(r"\[([^][]*)\]\(([^)#]+)[^)]*\)")
-FORWARD = re.compile(r'(?:<a id="([\w-]+)"></a>)?\[[^]]*\]\(([^)]+)\)')
 
 
 def main() -> None:
     repository, work = Repository(Path(sys.argv[1])), Path(sys.argv[2])
     listed = set(targets(repository, SUMMARY))
     manual = {page for page in repository.pages if page.startswith("docs/") and not page.startswith(FOR_CONTRIBUTORS)}
-    unlisted = sorted(manual - listed - {SUMMARY})
-    if forgotten := [page for page in unlisted if not is_forwarding(repository, page)]:
+    if forgotten := sorted(manual - listed - {SUMMARY}):
         sys.exit(f"error: {SUMMARY} does not list {', '.join(forgotten)}")
-    moves = [move for page in unlisted for move in moves_of(page, repository.read(page))]
-    moves += repository.redirects.items()
-    redirects = dict(redirect for old, new in moves for redirect in redirects_of(old, new))
 
     book, site = work / "book", work / "site"
     shutil.rmtree(book, ignore_errors=True)
     shutil.copytree(Path(__file__).with_name("site"), book)
     copy_sources(repository, listed, book / "src")
-    configure(book, redirects)
+    configure(book)
     build(book)
     for folder, target in [(site, FIRST_PAGE), (site / "docs", posixpath.basename(FIRST_PAGE))]:
         (folder / "index.html").write_text(f'<!DOCTYPE html><meta http-equiv="refresh" content="0; URL={target}">\n')
-    if faults := sorted(set(dead_links(site, redirects, repository.files))):
+    if faults := sorted(set(dead_links(site, repository.files))):
         sys.exit("\n".join(faults))
     print(f"The site is in {site.resolve()}")
 
@@ -61,24 +53,6 @@ def targets(repository: Repository, page: str) -> Iterator[str]:
         for url in map(urlsplit, attributes(token, "href", "src")):
             if url.path and not url.scheme and not url.netloc:
                 yield resolve(posixpath.dirname(page), unquote(url.path))
-
-
-def is_forwarding(repository: Repository, page: str) -> bool:
-    return page.startswith("docs/") and repository.read(page).startswith("# This page has moved\n")
-
-
-def moves_of(page: str, text: str) -> Iterator[tuple[str, str]]:
-    """The old and the new addresses on a forwarding page, from the root of the repository."""
-    for anchor, target in FORWARD.findall(text):
-        yield f"{page}#{anchor}" if anchor else page, resolve(posixpath.dirname(page), target)
-
-
-def redirects_of(old: str, new: str) -> Iterator[tuple[str, str]]:
-    """The redirects for an old address on the site, and for its path as a release prints it."""
-    page, mark, anchor = old.partition("#")
-    target = posixpath.relpath(new, posixpath.dirname(page)).replace(".md", ".html")
-    yield f"/{page.removesuffix('.md')}.html{mark}{anchor}", target
-    yield f"/{page}/index.html{mark}{anchor}", f"../{target}"
 
 
 def copy_sources(repository: Repository, listed: set[str], sources: Path) -> None:
@@ -94,7 +68,7 @@ def copy_sources(repository: Repository, listed: set[str], sources: Path) -> Non
             items = "".join(f"- [{name}]({quote(name)})\n" for name in map(posixpath.basename, linked))
             write(sources / path / "index.md", f"# {path}\n\n{items}".encode())
             further[f"{path}/"] = f"{path}/index.md"
-        elif path in repository.files and not is_forwarding(repository, path):
+        elif path in repository.files:
             content = (repository.root / path).read_bytes()
             if path in repository.pages:
                 content = unlink_contributor_pages(path, content.decode()).encode()
@@ -121,11 +95,10 @@ def write(file: Path, content: bytes) -> None:
     file.write_bytes(content)
 
 
-def configure(book: Path, redirects: dict[str, str]) -> None:
-    """Adds the redirects, and limits the search to the manual itself."""
+def configure(book: Path) -> None:
+    """Limits the search to the manual itself."""
     outside = sorted(path.name for path in (book / "src").iterdir() if path.is_dir() and path.name != "docs")
-    lines = [f"{json.dumps(old)} = {json.dumps(new)}" for old, new in redirects.items()]
-    lines += ["[output.html.search.chapter]"]
+    lines = ["[output.html.search.chapter]"]
     lines += [
         f"{json.dumps(name)} = {{ enable = false }}" for name in outside if any((book / "src" / name).rglob("*.md"))
     ]
@@ -141,7 +114,7 @@ def build(book: Path) -> None:
             sys.exit(f"{ran.stderr}error: {command[0]} has found a fault")
 
 
-def dead_links(site: Path, redirects: dict[str, str], copied: set[str]) -> Iterator[str]:
+def dead_links(site: Path, copied: set[str]) -> Iterator[str]:
     """mdBook names some anchors differently than GitHub does, so the check of the Markdown is not enough."""
     built = {file.relative_to(site).as_posix() for file in site.rglob("*.html")} - copied
     tags = {page: Tags((site / page).read_text()).attributes for page in built}
@@ -149,15 +122,12 @@ def dead_links(site: Path, redirects: dict[str, str], copied: set[str]) -> Itera
     links = [
         (page, value) for page, pairs in tags.items() for name, value in pairs if name in ("href", "src") and value
     ]
-    links += [(urlsplit(old).path.lstrip("/"), new) for old, new in redirects.items()]
     for page, link in links:
         url = urlsplit(link)
         if url.scheme or url.netloc:
             continue
         path = resolve(posixpath.dirname(page), unquote(url.path)) if url.path else page
         path = resolve(path, "index.html") if (site / path).is_dir() else path
-        if f"/{path}#{url.fragment}" in redirects:
-            continue
         if not (site / path).is_file():
             yield f"{page}: the link to {link} leads to no file of the site"
         elif url.fragment and path in anchors and unquote(url.fragment) not in anchors[path]:

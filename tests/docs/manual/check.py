@@ -19,11 +19,8 @@ from urllib.parse import unquote, urlsplit
 from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
-# The files of releases stay as they were released. The tests of this check contain faults.
-LEFT_OUT = re.compile(r"tests/releases/released/[0-9a-f]{7,8}/|tests/docs/manual/test_")
-REDIRECTS = "tests/docs/manual/redirects.txt"
-# Only these files may mention an address that the site redirects.
-WITH_OLD_ADDRESSES = (REDIRECTS, "tests/docs/manual/released-links.txt")
+# The tests of this check contain faults.
+LEFT_OUT = "tests/docs/manual/test_"
 URL = re.compile(r"\w+://\S+")
 MENTION = re.compile(r"(?<![\w.*$}-])(?P<path>(?:[\w.-]+/)+[\w-]+\.md)\b(?:#(?P<anchor>[\w-]+))?")
 PARSER = MarkdownIt("commonmark").enable("table")
@@ -57,8 +54,6 @@ class Repository:
         # The last line needs its end, so that the lines of a code block can be counted.
         self.pages = {name: PARSER.parse(self.read(name) + "\n") for name in self.files if name.endswith(".md")}
         self.anchors = {name: anchors(tokens) for name, tokens in self.pages.items()}
-        lines = self.read(REDIRECTS).splitlines() if REDIRECTS in self.files else []
-        self.redirects = {old: new for old, new in (line.split() for line in lines if not line.startswith("#"))}
 
     def read(self, file: str) -> str:
         """The text of a file; nothing for a binary one."""
@@ -66,7 +61,7 @@ class Repository:
         return "" if b"\0" in data else data.decode(errors="replace")
 
     def faults(self) -> list[Fault]:
-        checked = (file for file in self.files if not LEFT_OUT.match(file))
+        checked = (file for file in self.files if not file.startswith(LEFT_OUT))
         return sorted(Fault(file, line, text) for file in checked for line, text in self.faults_of(file))
 
     def faults_of(self, file: str) -> Iterator[tuple[int, str]]:
@@ -99,8 +94,6 @@ class Repository:
         if ".md" not in text:
             return
         for mention in MENTION.finditer(URL.sub("", text)):
-            if file in WITH_OLD_ADDRESSES and mention[0] in self.redirects:
-                continue
             path = mention["path"]
             pages = self.pages.keys() & {resolve(str(folder), path) for folder in PurePosixPath(file).parents}
             if not pages:

@@ -85,17 +85,3 @@ def test_a_right_page_has_no_fault(tmp_path: Path) -> None:
 def test_a_right_source_file_has_no_fault(tmp_path: Path) -> None:
     text = "// docs/page.md#twice, ../docs/page.md, $out/table.md, docs/*.md, https://example.org/docs/gone.md"
     assert faults(tmp_path, "src/lib.rs", text) == []
-
-
-def test_only_a_release_may_mention_a_redirected_address(tmp_path: Path) -> None:
-    redirects = "tests/docs/manual/redirects.txt"
-    assert faults(tmp_path, redirects, "docs/old.md docs/gone.md") == ["1: docs/gone.md does not exist"]
-    assert faults(tmp_path, redirects, "docs/old.md docs/page.md") == []
-    released = "tests/docs/manual/released-links.txt"
-    assert faults(tmp_path, released, "docs/old.md#part") == ["1: docs/old.md does not exist"]
-    assert faults(tmp_path, released, "docs/old.md") == []
-    assert faults(tmp_path, "src/lib.rs", "// docs/old.md") == ["1: docs/old.md does not exist"]
-
-
-def test_the_files_of_a_release_are_left_out(tmp_path: Path) -> None:
-    assert faults(tmp_path, "tests/releases/released/5c24d06/README.md", "[x](gone.md)") == []

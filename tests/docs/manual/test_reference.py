@@ -11,12 +11,10 @@ CODES = "crates/http/src/api/problem/codes.rs"
 NAMES = "crates/telemetry/src/names.rs"
 DEFAULTS = {"http.size": "1.0 MiB", "http.connections_max": 512, "http.tls.key_file": None}
 FILES = {
-    "crates/runtime/src/config/added.rs": "",
     **{
         f"docs/reference/{name}.md": f"# {name}\n\nBy hand.\n\n<!-- Generated from here on. -->\nOld.\n"
         for name in ["errors", "configuration", "metrics", "commands"]
     },
-    "docs/errors.md": "# This page has moved\n",
     "docs/operate/backup.md": "# Backups\n\n## Taking one\n",
     CODES: """
 codes! {

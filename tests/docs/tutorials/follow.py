@@ -63,9 +63,9 @@ def follow(name: str, environment: dict[str, str]) -> bool:
     return True
 
 
-def readme_steps() -> list[Step]:
+def readme_steps(root: Path) -> list[Step]:
     """Leaves out `cargo test`, which is a stage of CI, and the Rust program, which that command runs."""
-    page = (ROOT / "README.md").read_text()
+    page = (root / "README.md").read_text()
     tested = re.compile(r"^```(sh\ncargo test|rust\n.*?)\n```$", re.MULTILINE | re.DOTALL)
     steps = read_steps(tested.sub(lambda block: "\n" * block[0].count("\n"), page))
     for step in steps:
@@ -79,13 +79,13 @@ def installs(step: Step) -> bool:
 
 
 def installation() -> list[Step]:
-    return [step for step in readme_steps() if installs(step)]
+    return [step for step in readme_steps(ROOT) if installs(step)]
 
 
-def steps_of(name: str) -> list[Step]:
+def steps_of(name: str, root: Path = ROOT) -> list[Step]:
     if name == "README.md":
-        return [step for step in readme_steps() if not installs(step)]
-    pages = list((ROOT / "docs").rglob(name))
+        return [step for step in readme_steps(root) if not installs(step)]
+    pages = list((root / "docs").rglob(name))
     if len(pages) != 1:
         raise PageError(f"docs/ has {len(pages)} pages of this name")
     return read_steps(pages[0].read_text(), PAGES[name])

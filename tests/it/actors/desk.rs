@@ -23,6 +23,7 @@ pub enum Step {
     Listen,
     /// Logs the number of kept ports that are open.
     CountListeners,
+    DropPort,
     LogRuntime,
     /// As the first step, it makes `Hosted::message` reply.
     Cast,
@@ -94,6 +95,7 @@ impl Actor for Desk {
                     listeners.retain(|listener| !listener.is_closed());
                     log.add(format!("{} listeners", listeners.len()));
                 }
+                Step::DropPort => reply = None,
                 Step::LogRuntime => log.add(format!("actor runs on {}", tokio::runtime::Handle::current().id())),
                 Step::Cast => {}
                 Step::BreakChild => Actor::spawn_linked(None, Printer, (), me.get_cell()).await?.0.cast(())?,

@@ -131,7 +131,7 @@ async fn singleton_runs_once_through_a_hand_over_a_hold_a_move_and_a_partition()
     assert_eq!([&first.0, &handed_over.0], ["node-1", "node-2"]);
 
     cluster.hold(Duration::ZERO).await.unwrap();
-    assert_eq!(cluster.actor::<Clerk>("main").ask(Ask::Where).await, Err(Unavailable::held()));
+    assert_eq!(cluster.actor::<Clerk>("main").ask(Ask::Where).await, Err(Unavailable::Held));
     cluster.end_hold().await.unwrap();
     let after_hold = place(&cluster, "main").await;
     grow(&cluster, 2).await;
@@ -172,7 +172,10 @@ async fn failed_actor_restarts_alone_and_operators_see_why() {
         [(Ask::Panic, "on request"), (Ask::Fail, "failed on request"), (Ask::Quit, "it has stopped by itself")];
     for (restarts, (ask, error)) in (1..).zip(causes) {
         let before = place(&cluster, "a").await.1;
-        assert!(matches!(cluster.actor::<Clerk>("a").ask(ask).await, Err(Unavailable::OutcomeUnknown { .. })));
+        let has_failed = !matches!(ask, Ask::Quit);
+        let why = cluster.actor::<Clerk>("a").ask(ask).await.unwrap_err();
+        assert!(why.is_outcome_unknown(), "{why}");
+        assert_eq!(why == Unavailable::ActorFailed { key: "clerk/a".into(), cause: error.into() }, has_failed, "{why}");
         let fence = place(&cluster, "a").await.1;
         assert!(fence > before);
         let failed = listed(&cluster, "failed").await;

@@ -54,19 +54,50 @@ async fn request_that_times_out_in_the_queue_never_runs_and_tells_are_limited() 
 }
 
 #[tokio::test]
-async fn casts_of_released_programs_take_no_place() {
+async fn requests_to_which_message_replies_count_against_waiting_max() {
     let log = Log::default();
-    let cluster = one_desk_node(Hosting::on_demand().waiting_max(2), &log).await;
+    let cluster = one_desk_node(Hosting::on_demand().waiting_max(3), &log).await;
     let begun = begin(&cluster, &log, []).await;
     let front = desk(&cluster, "front");
-    for _ in 0..5 {
-        front.ask(vec![Step::Cast, note("cast")]).await.unwrap();
-    }
-    front.tell(vec![note("told")]).await.unwrap();
+    let cast = || front.ask(vec![Step::Cast, note("cast")]);
+    cast().await.unwrap();
+    cast().await.unwrap();
+    let full = Unavailable::Overloaded { limit: "`waiting_max` of the actor `desk`".into() };
+    assert_eq!(cast().await, Err(full.clone()));
+    assert_eq!(front.tell(vec![]).await, Err(full));
     log.add("go");
     begun.await.unwrap().unwrap();
-    log.wait_for("told").await;
-    assert_eq!(log.count("cast"), 5);
+    front.ask(vec![]).await.unwrap();
+    assert_eq!(log.count("cast"), 2);
+    cast().await.unwrap();
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn failure_is_named_to_each_request_that_has_begun_on_any_node() {
+    let log = Log::default();
+    let cluster = start_at_first(with_desk(three_nodes(&Network::new()), Hosting::on_demand(), &log)).await;
+    let failed = Err(Unavailable::ActorFailed { key: "desk/front".into(), cause: "on request".into() });
+    for node in [0, 1] {
+        log.0.lock().clear();
+        let front = desk(&cluster.on_node(node), "front");
+        let panic = async {
+            log.wait_for("listens").await;
+            front.ask(vec![Step::Panic]).await
+        };
+        let (kept, handled) = tokio::join!(front.ask(vec![Step::Listen, note("listens")]), panic);
+        assert_eq!((&kept, &handled), (&failed, &failed));
+        assert!(handled.is_err_and(|error| error.is_outcome_unknown()));
+    }
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn dropped_port_is_an_unknown_outcome_at_the_end_of_the_message() {
+    let cluster = one_desk_node(Hosting::on_demand(), &Log::default()).await;
+    let front = desk(&cluster, "front").timeout(HOUR);
+    let dropped = tokio::time::timeout(PATIENCE, front.ask(vec![Step::DropPort])).await.unwrap();
+    assert!(matches!(dropped, Err(Unavailable::OutcomeUnknown { .. })), "{dropped:?}");
     cluster.shutdown().await;
 }
 
@@ -90,7 +121,7 @@ async fn bad_requests_do_not_lengthen_the_pause() {
     // A pause that doubled would reach several minutes.
     for _ in 0..20 {
         let error = main.ask(vec![Step::Panic]).await.unwrap_err();
-        assert!(error.to_string().ends_with("a hosted actor has failed on the request"), "{error}");
+        assert!(matches!(error, Unavailable::ActorFailed { .. }), "{error}");
     }
     main.ask(vec![]).await.unwrap();
     cluster.shutdown().await;
@@ -116,14 +147,14 @@ async fn owner_with_an_older_build_names_the_rollout() {
         config.node.seeds = vec!["old".into(), "new".into()];
         config.cluster.shards = 1;
         let storage = Arc::new(quorate_storage::MemoryStorage::new());
-        let environment = quorate::cluster::Environment { storage, network: network.clone(), gossip: None };
+        let environment = quorate_runtime::cluster::Environment { storage, network: network.clone(), gossip: None };
         with_desk(Cluster::simulated(config, environment), Hosting::always(ids.to_vec()), &Log::default()).start()
     };
     let (old, new) = tokio::try_join!(start("old", &["a"]), start("new", &["a", "b"])).unwrap();
     tokio::try_join!(old.ready(PATIENCE), new.ready(PATIENCE)).unwrap();
     old.take_shards(HOUR).await.unwrap();
     assert_eq!(desk(&new, "a").ask(vec![]).await.unwrap(), "old");
-    assert!(desk(&new, "a").tell(vec![]).await.unwrap_err().is_owner_too_old());
+    desk(&new, "a").tell(vec![]).await.unwrap();
     assert!(desk(&new, "b").ask(vec![]).await.unwrap_err().is_owner_too_old());
     assert!(matches!(desk(&new, "c").ask(vec![]).await, Err(Unavailable::Invalid { .. })));
     assert_eq!(listed(&new, "").await["data"][0]["key"], "desk/a");

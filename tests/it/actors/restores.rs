@@ -5,7 +5,7 @@ use crate::support::harness::free_ports;
 use bytes::Bytes;
 use futures::{TryStreamExt, stream};
 use quorate::cluster::{
-    AppBuilder, AskError, FeedError, FeedOptions, FeedSettings, Unavailable,
+    AskError, FeedError, FeedOptions, FeedSettings, Unavailable,
     backup::{RestoreError, RestoredBackup},
 };
 use quorate_client::node::Client;
@@ -89,7 +89,7 @@ async fn retention(cluster: &Cluster) -> Duration {
 }
 
 fn awaiting_restore(builder: Builder) -> Builder {
-    builder.app(AppBuilder::await_restore)
+    builder.map_runtime(quorate_runtime::Builder::await_restore)
 }
 
 #[tokio::test]

@@ -3,11 +3,9 @@
 use super::{PATIENCE, bank, header, open_accounts, put, start, take, with_shards};
 use bytes::Bytes;
 use futures::{TryStreamExt as _, stream};
-use quorate::{
-    Cluster,
-    cluster::backup::{BackupHeader, BackupWriter, Origin},
-};
+use quorate::{Cluster, cluster::backup::BackupHeader};
 use quorate_backup::{Error, Store};
+use quorate_runtime::cluster::backup::{BackupWriter, Origin};
 use std::{
     fs,
     path::Path,

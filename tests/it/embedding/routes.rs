@@ -8,11 +8,8 @@ use axum::{
     http::{HeaderMap, Request},
     routing::post,
 };
-use quorate::{
-    cluster::{AppBuilder, AppCluster, ServeError},
-    prelude::*,
-    shop::gateway::Sandbox,
-};
+use quorate::{cluster::ServeError, prelude::*, shop::gateway::Sandbox};
+use quorate_runtime::Cluster as AppCluster;
 use serde_json::Value;
 use tower::ServiceExt;
 
@@ -40,9 +37,8 @@ async fn routes_and_description_show_only_registered_apps() {
         (node().entity::<Tally>(), false, false),
         (node().app(Shop::new()), true, false),
         (node().app(Shop::new().gateway(Sandbox)).app(Work::new()), true, true),
-        (quorate::work::register(node()), false, true),
-        (node().app(|runtime| runtime.entity::<Tally>()).app(quorate_work::register), false, true),
-        (node().app(|runtime: AppBuilder| quorate_shop::register(runtime)), true, false),
+        (node().app(Work::new()), false, true),
+        (node().app(quorate::app(|builder| builder.entity::<Tally>().app(Work::new()))), false, true),
     ];
     for (case, (builder, has_shop, has_work)) in cases.into_iter().enumerate() {
         let cluster = builder.start().await.expect("it starts");

@@ -4,7 +4,8 @@ use super::{
     Command, Counter,
     nodes::{PATIENCE, until},
 };
-use quorate::{entity::codec::LEVELS_MAX, prelude::*};
+use quorate::prelude::*;
+use quorate_entity::codec::LEVELS_MAX;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{HashMap, HashSet},

@@ -4,8 +4,8 @@ use super::nodes::Nodes;
 use quorate::{
     Builder, Cluster, Context, Decision, Effect, Entity,
     cluster::{AskError, Consistency, Unavailable},
-    entity::codec::STATE_BYTES_MAX,
 };
+use quorate_entity::codec::STATE_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, HashSet};
 

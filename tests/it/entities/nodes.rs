@@ -1,7 +1,9 @@
 //! Nodes in this process that can be restarted with another build of the app. They have one shard.
 
-use quorate::{Builder, Cluster, Config, cluster::Environment, entity::GroupId};
+use quorate::{Builder, Cluster, Config};
+use quorate_entity::GroupId;
 use quorate_net::transport::memory::Network;
+use quorate_runtime::cluster::Environment;
 use quorate_runtime::replica::checkpointed_index;
 use quorate_storage::{MemoryStorage, Storage};
 use std::{sync::Arc, time::Duration};

@@ -108,7 +108,7 @@ impl<const IS_BROKEN: bool> Entity for Brittle<IS_BROKEN> {
             "" => Decision::reply(()),
             "placement" => accept.with(Effect::tell::<Self>(NOWHERE, &ECHO.to_owned())),
             "handler" | "task_finished" | "task_discarded" => {
-                accept.with(Effect::task_with_retry("work", &word, word.clone(), once))
+                accept.with(Effect::job_with_retry("work", &word, word.clone(), once))
             }
             _ => accept,
         }

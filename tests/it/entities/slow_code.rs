@@ -10,10 +10,10 @@ use quorate::{
     Builder, Cluster, Context, Decision, Effect, Entity,
     cluster::{Answer, AskOptions, Consistency, Listing, Tap, Tapped, TaskContext, TaskError},
     entity::{Row, TaskOutcome},
-    work::{
-        documents::{self, Document},
-        json::JsonText,
-    },
+};
+use quorate_work::{
+    documents::{self, Document},
+    json::JsonText,
 };
 use serde::{Deserialize, Serialize};
 use std::{

@@ -1,12 +1,8 @@
 //! The account of an order: credits, undone payments and lost disputes.
 
-use super::{Answer, PATIENCE, Shop, order, receiver::Receiver, router};
+use super::{Answer, PATIENCE, Shop, order, receiver::Receiver};
 use crate::support::harness::wait_until;
-use quorate::{Cluster, Config, cluster::Environment};
-use quorate_net::transport::{PROTOCOLS, memory::Network};
-use quorate_storage::MemoryStorage;
 use serde_json::{Value, json};
-use std::sync::Arc;
 
 /// Places an order, waits for its confirmation, and returns its path.
 async fn confirmed(shop: &Shop, key: &str, body: &Value) -> String {
@@ -90,33 +86,5 @@ async fn wrong_credits_and_refunds_are_refused_with_their_reasons() {
     );
     let cancelled = post(&shop, &paid, "cancel", fee).await.is(200);
     assert_eq!((cancelled.text("status"), account(&cancelled.body)), ("cancelled", [3998, 0, 3500, 0, 0]));
-    shop.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn new_requests_wait_for_the_upgrade_and_the_account_does_not() {
-    let network = Network::new();
-    let mut config = Config::for_node("n1", "");
-    config.node.listen = "n1".into();
-    config.node.seeds = vec!["n1".into()];
-    config.cluster.shards = 1;
-    config.cluster.replication_factor = 1;
-    network.set_next_protocol("n1", *PROTOCOLS.start());
-    let environment = Environment { storage: Arc::new(MemoryStorage::new()), network, gossip: None };
-    let cluster = quorate::shop::register(Cluster::simulated(config, environment)).start().await.expect("it starts");
-    cluster.ready(PATIENCE).await.expect("it gets ready");
-    let shop = Shop { routers: vec![router(cluster.clone())], cluster };
-
-    let path = confirmed(&shop, "invoice", &invoice()).await;
-    let paid = post(&shop, &path, "payments", json!({"amount": dollars(100)})).await.is(200);
-    assert_eq!(account(&paid.body), [100, 0, 0, 0, 0]);
-    let payment = format!("{path}/payments/{}", paid.body["payments"][0]["id"].as_str().expect("an id"));
-    for refused in [
-        post(&shop, &path, "credits", json!({"amount": dollars(1)})).await,
-        post(&shop, &path, "cancel", json!({"refund": dollars(0)})).await,
-        shop.send("DELETE", &payment).await_answer().await,
-    ] {
-        assert_eq!(refused.text("code"), "upgrading", "{}", refused.text);
-    }
     shop.stop().await;
 }

@@ -2,7 +2,8 @@
 //! browser.
 
 use super::Shop;
-use quorate::http::{Interface, Options};
+use quorate::http::Options;
+use quorate_http::Interface;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_console_is_served_by_every_node_and_lets_nothing_else_run() {

@@ -6,7 +6,6 @@ use super::{
 };
 use quorate::{
     Cluster, Consistency, Entity,
-    entity::encode_event,
     shop::{
         Order, Payment,
         gateway::{
@@ -15,6 +14,7 @@ use quorate::{
         },
     },
 };
+use quorate_entity::encode_event;
 use serde_json::{Value, json};
 use std::{
     sync::atomic::{AtomicBool, Ordering},
@@ -131,7 +131,7 @@ async fn erasure_removes_every_copy_of_the_person_and_keeps_the_amounts() {
     for field in ["status", "items", "adjustments", "total", "refunded", "refundable", "created_at"] {
         assert_eq!(after[field], before[field], "{field}");
     }
-    for field in ["status", "amount", "captured", "refunded", "refunds"] {
+    for field in ["status", "amount", "captured", "refunded", "refunds", "sandbox"] {
         assert_eq!(still_paid[field], paid[field], "{field}");
     }
     let mut types = column(&timeline, "type");
@@ -163,7 +163,7 @@ impl PaymentGateway for Broken {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn redacted_order_loses_its_dead_letters_takes_no_new_texts_and_can_be_refunded() {
-    let builder = quorate::shop::register_with(Cluster::in_memory(1), Broken(AtomicBool::new(true)));
+    let builder = Cluster::in_memory(1).app(quorate::shop::Shop::new().gateway(Broken(AtomicBool::new(true))));
     let shop = Shop::start_on(builder, 1).await;
     shop.stock("mug", 10).await;
     let placed = shop.send("POST", "/v1/orders").key("k").json(&paid_with(MARK, marked_order())).await_answer().await;

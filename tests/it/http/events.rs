@@ -9,11 +9,9 @@ use axum::{
     http::{HeaderMap, Request},
 };
 use futures::StreamExt;
-use quorate::{
-    Cluster,
-    cluster::{EVENTS_KEPT, FaultKind},
-};
+use quorate::Cluster;
 use quorate_net::transport::memory::Network;
+use quorate_runtime::cluster::{EVENTS_KEPT, FaultKind};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -30,7 +28,7 @@ async fn served(shop: &Shop, node: usize) -> Served {
 
 /// One node with fault injection enabled.
 async fn breakable() -> Shop {
-    Shop::start_on(quorate::shop::register(Cluster::in_memory(1)).allow_faults(), 1).await
+    Shop::start_on(Cluster::in_memory(1).app(quorate::shop::Shop::new()).allow_faults(), 1).await
 }
 
 fn break_and_mend(shop: &Shop, times: usize) {
@@ -75,7 +73,7 @@ async fn reset(events: &mut Events) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn when_an_owner_is_lost_the_others_tell_who_is_gone_and_who_took_over() {
     let network = Network::new();
-    let builder = quorate::shop::register(Cluster::in_memory_over(network.clone(), 3));
+    let builder = Cluster::in_memory_over(network.clone(), 3).app(quorate::shop::Shop::new());
     let shop = Shop::start_on(builder, 3).await;
     let shards = shop.cluster.shards();
     let lost = &shards.iter().find(|shard| shard.owner.is_some()).expect("every shard has an owner");

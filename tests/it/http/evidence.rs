@@ -116,7 +116,7 @@ async fn a_forged_receipt_is_told_from_a_real_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn receipts_older_than_what_is_kept_are_forgotten() {
-    let builder = quorate::shop::register(quorate::Cluster::in_memory(1)).configure(|config| {
+    let builder = quorate::Cluster::in_memory(1).app(quorate::shop::Shop::new()).configure(|config| {
         config.shard.receipts_kept = 64;
         config.shard.checkpoint_bytes = bytesize::ByteSize::kib(4);
     });

@@ -23,7 +23,7 @@ async fn a_node_that_was_not_started_for_faults_takes_none() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_takes_all_its_shards_for_a_limited_time() {
-    let shop = Shop::start_on(quorate::shop::register(Cluster::in_memory(3)).allow_faults(), 3).await;
+    let shop = Shop::start_on(Cluster::in_memory(3).app(quorate::shop::Shop::new()).allow_faults(), 3).await;
     let take = |duration_ms: u64| shop.send("PUT", "/admin/v1/ownership").json(&json!({"duration_ms": duration_ms}));
     for duration_ms in [0, 600_001] {
         assert_eq!(take(duration_ms).await_answer().await.is(422).body["errors"][0]["field"], "duration_ms");
@@ -39,7 +39,7 @@ async fn node_takes_all_its_shards_for_a_limited_time() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fault_is_listed_until_it_is_ended() {
-    let shop = Shop::start_on(quorate::shop::register(Cluster::in_memory(1)).allow_faults(), 1).await;
+    let shop = Shop::start_on(Cluster::in_memory(1).app(quorate::shop::Shop::new()).allow_faults(), 1).await;
     let slow = json!({"fault": "slow-disk", "delay_ms": 5, "duration_ms": 60_000});
     let first = shop.send("POST", "/admin/v1/faults").key("k").json(&slow).await_answer().await.is(201);
     let again = shop.send("POST", "/admin/v1/faults").key("k").json(&slow).await_answer().await.is(201);
@@ -60,7 +60,7 @@ async fn a_fault_is_listed_until_it_is_ended() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fault_that_cannot_be_is_told_by_its_fields() {
-    let shop = Shop::start_on(quorate::shop::register(Cluster::in_memory(1)).allow_faults(), 1).await;
+    let shop = Shop::start_on(Cluster::in_memory(1).app(quorate::shop::Shop::new()).allow_faults(), 1).await;
     let bad = json!({"fault": "slow-disk", "duration_ms": 0});
     let answer = shop.send("POST", "/admin/v1/faults").json(&bad).await_answer().await.is(422);
     let fields: Vec<&str> =
@@ -71,7 +71,7 @@ async fn a_fault_that_cannot_be_is_told_by_its_fields() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fault_of_the_network_names_members_and_says_what_it_does() {
-    let shop = Shop::start_on(quorate::shop::register(Cluster::in_memory(3)).allow_faults(), 3).await;
+    let shop = Shop::start_on(Cluster::in_memory(3).app(quorate::shop::Shop::new()).allow_faults(), 3).await;
     let post = |fault: Value| shop.send("POST", "/admin/v1/faults").json(&fault);
     let delay =
         json!({"fault": "delay", "delay_ms": 5, "peers": ["node-2"], "direction": "outgoing", "duration_ms": 60_000});
@@ -97,7 +97,7 @@ async fn a_fault_of_the_network_names_members_and_says_what_it_does() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_is_cut_off_by_its_own_fault_has_no_quorum_until_the_fault_ends_by_itself() {
-    let shop = Shop::start_on(quorate::shop::register(Cluster::in_memory(3)).allow_faults(), 3).await;
+    let shop = Shop::start_on(Cluster::in_memory(3).app(quorate::shop::Shop::new()).allow_faults(), 3).await;
     shop.stock("mug", 1).await;
     let local = "/v1/inventory/mug?consistency=local";
     shop.wait_until(local, "this node's replica has the stock", |stock| stock["on_hand"] == 1).await;
@@ -122,7 +122,7 @@ async fn a_node_that_is_cut_off_by_its_own_fault_has_no_quorum_until_the_fault_e
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_whose_disk_fails_says_that_it_cannot_go_on() {
     for fault in ["full-disk", "failed-fsync"] {
-        let shop = Shop::start_on(quorate::shop::register(Cluster::in_memory(1)).allow_faults(), 1).await;
+        let shop = Shop::start_on(Cluster::in_memory(1).app(quorate::shop::Shop::new()).allow_faults(), 1).await;
         let fault = json!({"fault": fault, "duration_ms": 60_000});
         shop.send("POST", "/admin/v1/faults").json(&fault).await_answer().await.is(201);
         let put = shop.send("PUT", "/v1/inventory/mug").json(&json!({"on_hand": 1})).await_answer();
@@ -135,7 +135,7 @@ async fn a_node_whose_disk_fails_says_that_it_cannot_go_on() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn writes_need_disk_space_on_a_majority_and_reads_do_not() {
-    let shop = Shop::start_on(quorate::shop::register(Cluster::in_memory(3)).allow_faults(), 3).await;
+    let shop = Shop::start_on(Cluster::in_memory(3).app(quorate::shop::Shop::new()).allow_faults(), 3).await;
     shop.stock("mug", 1).await;
     let fill = async |node: usize| {
         let fault = json!({"fault": "nearly-full-disk", "free_bytes": 0, "duration_ms": 600_000});

@@ -39,9 +39,8 @@ fn options(gateway: &Gateway) -> Options {
 
 /// Starts a shop that is configured to use `gateway`.
 async fn shop_at(gateway: &Gateway, nodes: usize) -> Shop {
-    let builder =
-        quorate::shop::register_configured(Cluster::in_memory(nodes), &options(gateway), &outbound::Options::default());
-    Shop::start_on(builder.expect("valid options"), nodes).await
+    let builder = crate::with_shop(Cluster::in_memory(nodes), &options(gateway));
+    Shop::start_on(builder, nodes).await
 }
 
 /// Retries with the same key until the outcome is known.
@@ -174,7 +173,7 @@ async fn orders_are_charged_once_while_a_node_is_cut_off_and_the_gateway_has_a_b
     let gateway = Gateway::open(bad_day).await.expect("a port");
     let network = Network::new();
     let client = HttpGateway::new(&options(&gateway), Trust::system()).expect("valid options");
-    let builder = quorate::shop::register_with(Cluster::in_memory_over(network.clone(), 3), client);
+    let builder = Cluster::in_memory_over(network.clone(), 3).app(quorate::shop::Shop::new().gateway(client));
     let shop = Shop::start_on(builder, 3).await;
     shop.stock("mug", 100).await;
     let place = |number: usize| {
@@ -323,12 +322,10 @@ async fn the_gateway_is_told_what_the_payment_is_for_and_who_asks() {
     shop.stop().await;
 
     let keyless = Options { api_key: None, ..options(&gateway) };
-    assert!(
-        quorate::shop::register_configured(Cluster::in_memory(1), &keyless, &outbound::Options::default()).is_err()
-    );
+    assert!(crate::with_shop(Cluster::in_memory(1), &keyless).start().await.is_err());
     let stranger = Options { api_key: Some(Secret::new("sk_wrong")), ..options(&gateway) };
     let gateway = HttpGateway::new(&stranger, Trust::system()).expect("valid options");
-    let shop = Shop::start_on(quorate::shop::register_with(Cluster::in_memory(1), gateway), 1).await;
+    let shop = Shop::start_on(Cluster::in_memory(1).app(quorate::shop::Shop::new().gateway(gateway)), 1).await;
     let created = surely(&shop, 0, "/v1/payments", "k1", &payment(7, "pm_any", false)).await.is(201);
     let path = format!("/v1/payments/{}", created.text("id"));
     let unknown = shop.wait_until(&path, "nobody guesses", |payment| payment["status"] == "unknown").await;
@@ -379,8 +376,9 @@ async fn attempt(gateway: &Gateway, trust: Trust) -> Result<GatewayResponse, Err
 async fn a_gateway_with_https_is_paid_through_a_bad_day() {
     let https = Https::new();
     let gateway = open_at(https.listen().await, bad_day);
-    let builder = quorate::shop::register_configured(Cluster::in_memory(3), &options(&gateway), &https.outbound())
-        .expect("valid");
+    let outbound = https.outbound();
+    let builder = Cluster::in_memory(3).configure(move |config| config.outbound = outbound.clone());
+    let builder = crate::with_shop(builder, &options(&gateway));
     let shop = Shop::start_on(builder, 3).await;
     let pay = async |number: usize| {
         let body = payment(500 + number as i64, "pm_any", true);
@@ -430,8 +428,8 @@ async fn a_gateway_whose_certificate_is_not_good_is_sent_nothing() {
     }
 }
 
-#[test]
-fn an_authority_that_cannot_be_read_is_refused_at_the_start() {
+#[tokio::test]
+async fn an_authority_that_cannot_be_read_is_refused_at_the_start() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let file = dir.path().join("ca.crt");
     for (text, why) in [
@@ -442,8 +440,9 @@ fn an_authority_that_cannot_be_read_is_refused_at_the_start() {
         if let Some(text) = text {
             std::fs::write(&file, text).expect("written");
         }
-        let outbound = outbound::Options { ca_file: Some(file.clone()) };
-        let refused = quorate::shop::register_configured(Cluster::in_memory(1), &Options::default(), &outbound);
+        let outbound = outbound::Options { ca_file: Some(file.clone()), allow: Vec::new() };
+        let builder = Cluster::in_memory(1).configure(move |config| config.outbound = outbound.clone());
+        let refused = crate::with_shop(builder, &Options::default()).start().await;
         let error = refused.map(drop).expect_err("no authority").to_string();
         assert!(error.contains("`outbound.ca_file` = ") && error.contains(why), "{error}");
     }

@@ -19,7 +19,7 @@ pub(super) async fn serve(shop: &Shop) -> (String, JoinHandle<()>) {
     let url = format!("http://{}", listener.local_addr().expect("bound"));
     let (router, options) = (shop.routers[0].clone(), quorate::http::Options::default());
     let serving = async move {
-        let _ = quorate::http::serve(listener, router, &options, std::future::pending()).await;
+        let _ = quorate_http::serve(listener, router, &options, std::future::pending()).await;
     };
     (url, tokio::spawn(serving))
 }
@@ -36,7 +36,7 @@ async fn held_cluster_refuses_writes_without_keeping_the_refusal() {
     assert_eq!((refused.text("code"), refused.header("retry-after")), ("held", "5"));
     let replayed = place("before").await_answer().await.is(201);
     assert_eq!((replayed.text("id"), replayed.header("idempotent-replayed")), (before.text("id"), "true"));
-    for path in ["/readyz", "/v1/orders", "/v1/inventory/mug", "/admin/v1/tasks"] {
+    for path in ["/readyz", "/v1/orders", "/v1/inventory/mug", "/admin/v1/jobs"] {
         shop.get(path).await_answer().await.is(200);
     }
 
@@ -54,7 +54,7 @@ async fn held_cluster_refuses_writes_without_keeping_the_refusal() {
 #[tokio::test(flavor = "multi_thread")]
 async fn timer_that_comes_due_in_a_hold_fires_after_it() {
     let (clock, hand) = Clock::movable();
-    let shop = Shop::start_on(quorate::shop::register(Cluster::in_memory(1).clock(clock)), 1).await;
+    let shop = Shop::start_on(Cluster::in_memory(1).clock(clock).app(quorate::shop::Shop::new()), 1).await;
     shop.stock("mug", 3).await;
     let reservation = json!({"items": [{"sku": "mug", "quantity": 2}], "ttl": "10m"});
     shop.send("POST", "/v1/reservations").key("k").json(&reservation).await_answer().await.is(201);
@@ -107,7 +107,7 @@ async fn status_warns_of_more_nodes_than_the_shards_can_use() {
         let builder = Cluster::in_memory(3).configure(move |config| {
             (config.cluster.shards, config.cluster.replication_factor) = (shards, replicas);
         });
-        let shop = Shop::start_on(quorate::shop::register(builder), 3).await;
+        let shop = Shop::start_on(builder.app(quorate::shop::Shop::new()), 3).await;
         let has_them = |status: &Value| status["warnings"].as_array().map(Vec::len) == Some(warnings);
         shop.wait_until("/admin/v1/status", "nodes that only have replicas are of use", has_them).await;
         shop.stop().await;

@@ -222,7 +222,7 @@ async fn questions_that_cannot_be_meant_are_refused_by_name() {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_quorum_there_is_no_page_but_from_replicas() {
     let network = Network::new();
-    let builder = quorate::shop::register(Cluster::in_memory_over(network.clone(), 3));
+    let builder = Cluster::in_memory_over(network.clone(), 3).app(quorate::shop::Shop::new());
     let shop = Shop::start_on(builder, 3).await;
     let placed = place_many(&shop, "cus_1", 5).await;
     for node in 0..3 {
@@ -260,7 +260,8 @@ async fn all_of_node(shop: &Shop, node: usize, path: &str) -> Vec<String> {
 async fn lists_are_there_again_after_a_restart() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let start = async || {
-        let builder = quorate::shop::register(Cluster::single_node(dir.path()))
+        let builder = Cluster::single_node(dir.path())
+            .app(quorate::shop::Shop::new())
             .configure(|config| config.shard.checkpoint_interval = std::time::Duration::from_millis(1));
         Shop::start_on(builder, 1).await
     };

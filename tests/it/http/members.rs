@@ -1,7 +1,7 @@
 //! Members that leave for good, over HTTP.
 
 use super::{PATIENCE, Shop, order};
-use quorate::cluster::Phase;
+use quorate_runtime::cluster::Phase;
 use serde_json::{Value, json};
 
 const LEAVE: &str = "/admin/v1/members/node-2/leave";

@@ -2,13 +2,13 @@
 
 use super::{Shop, routes_table::routes};
 use axum::{
-    Router,
+    Extension, Router,
     body::{Body, to_bytes},
-    extract::connect_info::MockConnectInfo,
+    extract::ConnectInfo,
     http::Request,
     routing::get,
 };
-use quorate::http::RouteGroup;
+use quorate::{Cluster, cluster::ServeError, http::RouteGroup};
 use serde_json::Value;
 use std::net::SocketAddr;
 use tower::ServiceExt;
@@ -56,12 +56,12 @@ async fn an_app_has_the_shop_and_the_probes_and_chooses_the_rest() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn administration_without_tokens_is_for_this_machine_only() {
+async fn administration_of_an_open_node_is_for_this_machine_only() {
     let shop = Shop::start(1).await;
-    let node = shop.cluster.node_router(&quorate::http::Options::default());
+    let node = shop.cluster.node_router(&quorate::http::Options { open: true, ..Default::default() });
     let from = |address: &str| {
         let address: SocketAddr = address.parse().expect("an address");
-        node.clone().layer(MockConnectInfo(address))
+        node.clone().layer(Extension(ConnectInfo(address)))
     };
     let (local, remote) = (from("127.0.0.1:1024"), from("192.0.2.7:1024"));
     let admin: Vec<String> = routes().into_iter().filter(|route| route.contains(" /admin/")).collect();
@@ -81,4 +81,32 @@ async fn administration_without_tokens_is_for_this_machine_only() {
     assert_eq!((status, code(&problem).as_str()), (403, "local-only"));
     assert!(problem.contains("into_make_service_with_connect_info"), "{problem}");
     shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_apps_own_server_gives_no_data_to_other_machines_or_names() {
+    let shop = Shop::start(1).await;
+    let app = shop.cluster.http_router();
+    let remote = app.clone().layer(Extension(ConnectInfo(SocketAddr::from(([192, 0, 2, 7], 1024)))));
+    let (status, problem) = ask(&remote, "GET", "/v1/orders").await;
+    assert_eq!((status, code(&problem).as_str()), (403, "local-only"));
+    assert_eq!(ask(&remote, "GET", "/readyz").await.0, 200);
+    for host in ["other.test", "192.0.2.1:3000"] {
+        let (status, problem) = ask(&app, "GET", &format!("http://{host}/v1/orders")).await;
+        assert_eq!((status, code(&problem).as_str()), (403, "unknown-host"), "{host}");
+    }
+    assert_eq!(ask(&app, "GET", "http://localhost:3000/v1/orders").await.0, 200);
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_app_serves_the_network_only_with_tokens_or_if_it_is_open() {
+    let on_network = || Cluster::in_memory(1).configure(|config| config.node.http = "0.0.0.0:0".into());
+    let Err(refusal) = on_network().start().await else { panic!("it has started") };
+    assert!(refusal.to_string().contains("http.open"), "{refusal}");
+    on_network().configure(|config| config.http.open = true).start().await.expect("it starts").shutdown().await;
+
+    let cluster = Cluster::in_memory(1).start().await.expect("it starts");
+    let listener = tokio::net::TcpListener::bind("0.0.0.0:0").await.expect("a port");
+    assert!(matches!(cluster.serve_on(listener, Router::new()).await, Err(ServeError::Exposed(_))));
 }

@@ -7,7 +7,6 @@ use quorate::{
     config::Secret,
     shop::gateway::{Kind, Options},
 };
-use quorate_client::outbound;
 use quorate_net::transport::memory::Network;
 use quorate_test_gateway::{API_KEY, Fault, Gateway};
 use serde_json::json;
@@ -85,8 +84,8 @@ async fn cluster_with_a_slow_gateway_refuses_none_of_a_burst_of_orders() {
         api_key: Some(Secret::new(API_KEY)),
         ..Options::default()
     };
-    let builder = quorate::shop::register_configured(Cluster::in_memory(3), &options, &outbound::Options::default());
-    let shop = Shop::start_on(builder.expect("valid options"), 3).await;
+    let builder = crate::with_shop(Cluster::in_memory(3), &options);
+    let shop = Shop::start_on(builder, 3).await;
     shop.stock("tea", 1000).await;
     takes_a_burst(shop).await;
 }

@@ -2,12 +2,10 @@
 
 use super::{Answer, PATIENCE, Shop, order};
 use futures::future::join_all;
-use quorate::{
-    cluster::Consistency,
-    shop::{
-        CreatePayment, Payment,
-        payment::{Amount, Command, Status},
-    },
+use quorate::{cluster::Consistency, shop::Payment};
+use quorate_shop::{
+    CreatePayment,
+    payment::{Amount, Command, Status},
 };
 use serde_json::{Value, json};
 use std::time::Instant;

@@ -8,19 +8,13 @@ use super::{
 use crate::support::harness::wait_until;
 use quorate::{
     Cluster,
-    cluster::{
-        Environment,
-        backup::{BackupReader, BackupWriter, Section},
-    },
+    cluster::backup::{BackupReader, Section},
     config::Secret,
     shop::gateway::{Kind, Options},
 };
-use quorate_client::outbound;
-use quorate_net::transport::{PROTOCOLS, memory::Network};
-use quorate_storage::MemoryStorage;
+use quorate_runtime::cluster::backup::BackupWriter;
 use quorate_test_gateway::{API_KEY, Fault, Gateway, Request};
 use serde_json::{Value, json};
-use std::sync::Arc;
 
 const STATUS: &str = "/admin/v1/status?lag=true";
 const ACCEPT: &str = "/admin/v1/restore/differences/gateway.kind";
@@ -35,7 +29,7 @@ fn options(gateway: &Gateway) -> Options {
 }
 
 fn configured(builder: quorate::Builder, options: &Options) -> quorate::Builder {
-    quorate::shop::register_configured(builder, options, &outbound::Options::default()).expect("valid options")
+    crate::with_shop(builder, options)
 }
 
 async fn shop_with(options: &Options, nodes: usize) -> Shop {
@@ -88,7 +82,7 @@ async fn no_payment_goes_to_another_kind_of_gateway_until_an_operator_accepts_it
         orders.push(place(&new, number % 3, &format!("order-{number}")).await);
     }
     let is_queued = |jobs: &Value| jobs["data"].as_array().is_some_and(|jobs| jobs.len() == orders.len());
-    new.wait_until("/admin/v1/tasks", "each order has its job", is_queued).await;
+    new.wait_until("/admin/v1/jobs", "each order has its job", is_queued).await;
     for node in 0..3 {
         let is_stopped = || async { new.cluster.on_node(node).check_settings(&["gateway.kind"]).is_err() };
         wait_until("the node knows of the difference", PATIENCE, is_stopped).await;
@@ -169,7 +163,7 @@ fn without_fingerprints(file: &[u8]) -> Vec<u8> {
         match section {
             Section::Chunk { chunk, pairs, .. } => copy.extend(writer.chunk(&chunk, pairs.len()).expect("compressed")),
             Section::End { shard, .. } => copy.extend(writer.end(shard).expect("compressed")),
-            Section::Header(_) | Section::Trailer => {}
+            _ => {}
         }
     }
     copy.extend(writer.finish());
@@ -185,39 +179,4 @@ async fn backup_without_fingerprints_is_restored_and_the_answer_names_the_sandbo
     assert!(restored["notices"].to_string().contains("sandbox"), "{restored}");
     until_confirmed(&new, &place(&new, 0, "first").await).await;
     new.stop().await;
-}
-
-/// A shop of one node that speaks the protocol of the last release.
-async fn shop_in_upgrade(options: &Options) -> Shop {
-    let mut config = quorate::Config::for_node("n1", "");
-    config.node.listen = "n1".into();
-    config.node.seeds = vec!["n1".into()];
-    config.cluster.shards = 1;
-    let network = Network::new();
-    network.set_next_protocol("n1", *PROTOCOLS.start());
-    let environment = Environment { storage: Arc::new(MemoryStorage::new()), network, gossip: None };
-    Shop::start_on(configured(Cluster::simulated(config, environment), options), 1).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn cluster_in_an_upgrade_records_nothing_and_restores_only_its_own_kind_of_gateway() {
-    let gateway = gateway().await;
-    let old = shop_in_upgrade(&options(&gateway)).await;
-    old.stock("mug", 1).await;
-    let file = take_with_settings(&old).await;
-    assert_eq!(old.get(STATUS).await_answer().await.is(200).body["backups"], Value::Null);
-    let catalog = old.get("/admin/v1/entities/_catalog/cluster").await_answer().await.is(200);
-    assert!(!catalog.text.contains("upkeep"), "{}", catalog.text);
-    old.stop().await;
-
-    let sandbox = shop_in_upgrade(&Options::default()).await;
-    let refused = put(&sandbox, 0, &file).await.is(409);
-    assert!(refused.text("detail").starts_with("`gateway.kind` is `sandbox`, but was `http`"), "{}", refused.text);
-    sandbox.stock("cup", 1).await;
-    sandbox.stop().await;
-
-    let same = shop_in_upgrade(&options(&gateway)).await;
-    assert_eq!(put(&same, 0, &file).await.is(200).body["differing_settings"], json!([]));
-    until_confirmed(&same, &place(&same, 0, "first").await).await;
-    same.stop().await;
 }

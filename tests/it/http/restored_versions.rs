@@ -118,7 +118,7 @@ async fn histories_and_webhooks_continue_across_restores() {
         trail.push(page["data"][0]["data"]["on_hand"].clone());
     }
     assert_eq!(trail, [105, 104, 103, 102, 101, 100]);
-    let history = shop.cluster.entity::<quorate::work::documents::Document>("users:ada");
+    let history = shop.cluster.entity::<quorate_work::documents::Document>("users:ada");
     assert_eq!(history.history(0, 10, Default::default()).await.expect("a history").len(), 1, "the others are deleted");
     shop.send("DELETE", document).await_answer().await.is(200);
 
@@ -129,6 +129,7 @@ async fn histories_and_webhooks_continue_across_restores() {
     let events = events["data"].as_array().expect("a list");
     assert_eq!(events[0]["sequence"], 1);
     assert!(events.iter().any(|event| event["sequence"] == fulfilled.body["version"]));
+    shop.resume_webhooks().await;
     let is_announced =
         |receiver: &Receiver| receiver.types_of(placed.text("id")).iter().any(|kind| kind == "order.fulfilled");
     receiver.wait_until("the webhook after the gap", is_announced).await;

@@ -7,8 +7,9 @@ use super::{
 };
 use quorate::{
     Cluster, Consistency,
-    shop::{Order, Payment, Stock, retention::Retention},
+    shop::{Order, Payment, Stock},
 };
+use quorate_shop::retention::Retention;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
@@ -17,7 +18,7 @@ const STOCK: &str = "/v1/inventory/mug";
 
 async fn start(retention: Retention) -> Shop {
     let builder = Cluster::in_memory(1).configure(move |config| config.shop.retention = retention.clone());
-    Shop::start_on(quorate::shop::register(builder), 1).await
+    Shop::start_on(builder.app(quorate::shop::Shop::new()), 1).await
 }
 
 async fn until_empty(shop: &Shop, list: &str) {
@@ -92,7 +93,7 @@ async fn owner_stores_its_progress_after_many_redactions() {
         config.cluster.shards = 1;
         config.shop.retention.redact_after = Some(DAY);
     });
-    let shop = Shop::start_on(quorate::shop::register(builder), 1).await;
+    let shop = Shop::start_on(builder.app(quorate::shop::Shop::new()), 1).await;
     shop.stock("mug", 1000).await;
     let keys: Vec<String> = (0..ORDERS).map(|number| number.to_string()).collect();
     let order = marked_order();
@@ -150,6 +151,6 @@ async fn snapshots_limit_the_history_of_a_stock_and_its_audit_trail_stays_until_
 async fn deletion_before_redaction_is_refused_at_the_start() {
     let swapped = Retention { redact_after: Some(2 * DAY), delete_after: Some(DAY), ..Retention::default() };
     let builder = Cluster::in_memory(1).configure(move |config| config.shop.retention = swapped.clone());
-    let error = quorate::shop::register(builder).start().await.err().expect("refused").to_string();
+    let error = builder.app(quorate::shop::Shop::new()).start().await.err().expect("refused").to_string();
     assert!(error.contains("shop.retention.redact_after") && error.contains("shop.retention.delete_after"), "{error}");
 }

@@ -1,6 +1,6 @@
 //! The table of all routes, derived from /openapi.json.
 
-use quorate::shop::openapi;
+use quorate_shop::openapi;
 use serde_json::Value;
 
 /// Every route of /openapi.json, as `GET /v1/orders/{id}`.

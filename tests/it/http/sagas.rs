@@ -41,7 +41,7 @@ impl PaymentGateway for Moody {
 }
 
 async fn start(nodes: usize, gateway: Moody) -> Shop {
-    Shop::start_on(quorate::shop::register_with(Cluster::in_memory(nodes), gateway), nodes).await
+    Shop::start_on(Cluster::in_memory(nodes).app(quorate::shop::Shop::new().gateway(gateway)), nodes).await
 }
 
 async fn place(shop: &Shop, key: &str, order: &Value) -> String {
@@ -157,9 +157,12 @@ async fn what_needs_attention_is_listed_until_somebody_has_helped() {
         assert_eq!(saga["needs_attention"], true);
         assert!(saga["reason"].as_str().is_some_and(|why| why.contains("account_closed")), "{saga}");
     }
-    // Follow docs/operate/operations.md: fix the cause, then cancel the order again.
+    // Follow docs/operate/operations.md: fix the cause, then retry the refund.
     gateway.refuses_refunds.store(false, Ordering::SeqCst);
-    cancel().await.is(200);
+    let resolve = format!("/v1/orders/{id}/resolve");
+    let refused = cancel().await.is(409);
+    assert!(refused.text("detail").contains(&resolve), "{}", refused.text);
+    shop.send("POST", &resolve).json(&json!({"action": "retry"})).await_answer().await.is(200);
     shop.wait_until(&format!("/v1/orders/{id}"), "it ends", |order| order["status"] == "cancelled").await;
     assert_eq!(shop.get(ROUTE).await_answer().await.is(200).body, json!({"data": [], "has_more": false}));
     shop.stop().await;
@@ -185,7 +188,7 @@ async fn a_refund_that_is_under_way_is_listed_behind_its_orders_status() {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_quorum_what_is_under_way_is_seen_in_replicas_only() {
     let network = Network::new();
-    let builder = quorate::shop::register_with(Cluster::in_memory_over(network.clone(), 3), Moody::default());
+    let builder = Cluster::in_memory_over(network.clone(), 3).app(quorate::shop::Shop::new().gateway(Moody::default()));
     let shop = Shop::start_on(builder, 3).await;
     shop.stock("mug", 5).await;
     let id = place(&shop, "k1", &paid_with("pm_stuck", order("mug", 1))).await;

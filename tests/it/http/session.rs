@@ -1,19 +1,6 @@
-//! The shell sessions cover every released route. `tests/tools/sessions.rs` runs them, and a curl for each newer route.
+//! Reads the curls of the shell sessions. `tests/tools/sessions.rs` runs them.
 
-use super::{
-    documented::{SHOP, Step, steps_of},
-    routes_table::routes,
-};
-
-#[test]
-fn every_released_route_has_a_curl_that_is_run() {
-    let names = include_str!("../../releases/released/5c24d06/names/routes.txt");
-    let names: Vec<&str> = names.lines().filter_map(|line| line.split(": ").next()).collect();
-    let released: Vec<String> = routes().into_iter().filter(|route| names.contains(&route.as_str())).collect();
-    assert!(released.len() >= 70, "{released:?}");
-    let steps: Vec<_> = SHOP.iter().flat_map(|session| session.steps()).collect();
-    assert_eq!(not_run(&steps, &released), Vec::<String>::new(), "no session runs a curl of these");
-}
+use super::documented::{Step, steps_of};
 
 /// The routes that no curl in these steps asks for.
 pub fn not_run(steps: &[Step], routes: &[String]) -> Vec<String> {

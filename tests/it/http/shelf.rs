@@ -1,7 +1,8 @@
 //! Counts of the shelf, SKUs of real catalogues, and checkout input as forms send it.
 
 use super::{Answer, Shop, order};
-use quorate::shop::{Stock, stock::Command};
+use quorate::shop::Stock;
+use quorate_shop::stock::Command;
 use serde_json::{Value, json};
 
 async fn post(shop: &Shop, path: &str, body: &Value) -> Answer {

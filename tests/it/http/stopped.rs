@@ -37,7 +37,7 @@ async fn the_command_line_stops_an_entity_and_resumes_it() {
     let url = format!("http://{}", listener.local_addr().expect("bound"));
     let (router, options) = (shop.routers[0].clone(), quorate::http::Options::default());
     let serving =
-        tokio::spawn(async move { quorate::http::serve(listener, router, &options, std::future::pending()).await });
+        tokio::spawn(async move { quorate_http::serve(listener, router, &options, std::future::pending()).await });
     for (flag, stopped) in [("--stop", "\"stopped\": true"), ("--resume", "\"stopped\": false")] {
         let (code, shown, error) = quorate(&url, &["entity", "stock", "mug", flag]).await;
         assert!(code == Some(0) && shown.contains(stopped), "{shown}{error}");

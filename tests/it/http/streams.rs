@@ -30,7 +30,7 @@ impl Served {
         let (stop, stopped) = oneshot::channel::<()>();
         let server =
             tokio::spawn(
-                async move { quorate::http::serve(listener, router, &options, async { _ = stopped.await }).await },
+                async move { quorate_http::serve(listener, router, &options, async { _ = stopped.await }).await },
             );
         Self { address, stop, server }
     }
@@ -52,7 +52,7 @@ pub(super) async fn get(address: SocketAddr, path: &str, headers: &[(&str, &str)
     let stream = TcpStream::connect(address).await.expect("a connection");
     let (mut client, connection) = http1::handshake(TokioIo::new(stream)).await.expect("HTTP/1.1");
     tokio::spawn(connection);
-    let mut request = hyper::Request::get(path).header("host", "x").header("accept", "text/event-stream");
+    let mut request = hyper::Request::get(path).header("host", "localhost").header("accept", "text/event-stream");
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
@@ -174,7 +174,7 @@ async fn a_stream_resumes_after_the_last_event_seen_through_any_node() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stream_goes_on_when_the_owner_changes() {
     let network = Network::new();
-    let builder = quorate::shop::register(Cluster::in_memory_over(network.clone(), 3));
+    let builder = Cluster::in_memory_over(network.clone(), 3).app(quorate::shop::Shop::new());
     let shop = Shop::start_on(builder, 3).await;
     shop.stock("mug", 5).await;
     let (id, version) = place(&shop, true).await;

@@ -11,7 +11,6 @@ use quorate::{
     config::Secret,
     shop::gateway::{Kind, Options},
 };
-use quorate_client::outbound;
 use quorate_runtime::cluster::{Clock, ClockHand};
 use quorate_test_gateway::API_KEY;
 use ring::hmac;
@@ -49,10 +48,9 @@ impl Setup {
             webhook_secret: Some(Secret::new(SECRET)),
             ..Options::default()
         };
-        let configured = options.clone();
-        let builder = Cluster::in_memory(1).clock(clock).configure(move |config| config.gateway = configured.clone());
-        let builder = quorate::shop::register_configured(builder, &options, &outbound::Options::default());
-        Self { shop: Shop::start_on(builder.expect("valid options"), 1).await, stripe, clock: hand }
+        let builder = Cluster::in_memory(1).clock(clock);
+        let builder = crate::with_shop(builder, &options);
+        Self { shop: Shop::start_on(builder, 1).await, stripe, clock: hand }
     }
 
     /// Creates a payment or an order, and returns its path.
@@ -216,7 +214,7 @@ async fn the_generic_gateway_sends_nothing_after_the_keys_lifetime_and_an_operat
         let letter = format!("/admin/v1/dead-letters/{}", letter["id"].as_str().expect("an id"));
         at.post(&letter, "retry", &json!({})).await.is(200);
     }
-    at.reaches("/admin/v1/tasks", "/data", json!([])).await;
+    at.reaches("/admin/v1/jobs", "/data", json!([])).await;
     assert_eq!(at.stripe.books().posts.len(), posts);
     assert_eq!(at.stripe.books().charges(), [1999]);
     at.shop.stop().await;
@@ -354,7 +352,7 @@ async fn events_tell_an_order_of_its_success_a_dispute_and_a_refund_that_fails_l
     at.event("refund.failed", &failed).await.is(200);
     at.reaches(&path, "/refunded/amount", 0).await;
     at.reaches(&order, "/status", "needs_attention").await;
-    at.post(&order, "cancel", &json!({})).await.is(200);
+    at.post(&order, "resolve", &json!({"action": "retry"})).await.is(200);
     at.reaches(&order, "/status", "cancelled").await;
     at.event("charge.refund.updated", &failed).await.is(200);
     at.reaches(&path, "/refunded/amount", 1999).await;

@@ -29,7 +29,7 @@ impl Entity for Asker {
             true => {
                 Decision::reply(()).with(TimedTask::new("fails", "late", payload).run_at_ms(context.now_ms + 3_600_000))
             }
-            false => Decision::reply(()).with(Effect::task_with_retry("fails", "now", payload, once)),
+            false => Decision::reply(()).with(Effect::job_with_retry("fails", "now", payload, once)),
         }
     }
 
@@ -49,8 +49,11 @@ pub(super) async fn start_on(builder: Builder) -> (Shop, Arc<AtomicUsize>) {
         counted.fetch_add(1, Ordering::SeqCst);
         async { Err::<(), _>(TaskError::Retry("the outside is shut".into())) }
     };
-    let builder =
-        quorate::work::register(quorate::shop::register(builder)).entity::<Asker>().task_handler("fails", fails);
+    let builder = builder
+        .app(quorate::shop::Shop::new())
+        .app(quorate::work::Work::new())
+        .entity::<Asker>()
+        .task_handler("fails", fails);
     let cluster = builder.start().await.expect("a cluster in memory starts");
     let routers = (0..3).map(|node| super::router(cluster.on_node(node))).collect();
     (Shop { cluster, routers }, attempts)
@@ -127,7 +130,7 @@ async fn requests_for_dead_letters_that_cannot_be_meant_are_refused_by_name() {
     for (query, field) in
         [("limit=0", "limit"), ("limit=101", "limit"), ("starting_after=x", "starting_after"), ("x=1", "x")]
     {
-        for list in [LETTERS, "/admin/v1/jobs", "/admin/v1/tasks"] {
+        for list in [LETTERS, "/admin/v1/jobs"] {
             let problem = shop.get(&format!("{list}?{query}")).problem().await;
             assert_eq!((problem.0, problem.1.as_str(), problem.2.as_str()), (400, "invalid-parameter", field));
         }
@@ -160,7 +163,7 @@ async fn tasks_that_wait_are_listed_page_by_page() {
         if page.body["has_more"] == false {
             break;
         }
-        path = format!("/admin/v1/tasks?limit=2&starting_after={}", seen.last().expect("a full page"));
+        path = format!("/admin/v1/jobs?limit=2&starting_after={}", seen.last().expect("a full page"));
     }
     assert_eq!(seen.len(), 5);
     assert!(seen.iter().all(|id| id.starts_with("task_")));
@@ -200,7 +203,7 @@ async fn the_command_line_lists_shows_retries_and_discards() {
     let url = format!("http://{}", listener.local_addr().expect("bound"));
     let (router, options) = (shop.routers[0].clone(), quorate::http::Options::default());
     let serving =
-        tokio::spawn(async move { quorate::http::serve(listener, router, &options, std::future::pending()).await });
+        tokio::spawn(async move { quorate_http::serve(listener, router, &options, std::future::pending()).await });
 
     ask(&shop, "late", true).await;
     let (code, shown, error) = quorate(&url, &["jobs"]).await;
@@ -208,7 +211,7 @@ async fn the_command_line_lists_shows_retries_and_discards() {
     for word in ["task_", "fails", "asker/late", "scheduled", "0/10"] {
         assert!(shown.contains(word), "{word}: {shown}");
     }
-    let (_, json, _) = quorate(&url, &["tasks", "--json", "--limit", "1"]).await;
+    let (_, json, _) = quorate(&url, &["jobs", "--json", "--limit", "1"]).await;
     let listed: Value = serde_json::from_str(&json).expect("JSON");
     assert_eq!(listed["data"][0]["tag"], "late");
 

@@ -219,7 +219,8 @@ async fn refusals_are_counted_by_reason_and_no_token_is_shown() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_app_that_mounts_the_routes_keeps_its_own_open_and_the_configured_tokens_guard_the_others() {
-    let builder = quorate::shop::register(Cluster::in_memory(1)).configure(|config| config.http.tokens = tokens());
+    let builder =
+        Cluster::in_memory(1).app(quorate::shop::Shop::new()).configure(|config| config.http.tokens = tokens());
     let cluster = builder.start().await.expect("a cluster in memory starts");
     let mine = Router::new().route("/mine", get(|| async { "mine" })).fallback(|| async { "my own fallback" });
     let merged = mine.clone().merge(cluster.http_router_with(&RouteGroup::ALL));
@@ -252,7 +253,7 @@ async fn a_cluster_whose_tokens_cannot_be_used_does_not_start() {
         token_file: Some("/nonexistent/token".into()),
         ..TokenOptions::new("ops", Role::Admin, "")
     };
-    let builder = quorate::shop::register(Cluster::in_memory(1));
+    let builder = Cluster::in_memory(1).app(quorate::shop::Shop::new());
     let refused = builder.configure(move |config| config.http.tokens = vec![missing()]).start().await;
     let error = refused.err().expect("refused").to_string();
     assert!(error.contains("`ops`") && error.contains("/nonexistent/token"), "{error}");

@@ -7,20 +7,13 @@ use super::{
     receiver::{Fault, Receiver},
 };
 use futures::future::join_all;
-use quorate::{
-    Cluster,
-    cluster::TaskQueue,
-    entity::Retry,
-    shop::{
-        gateway::Sandbox,
-        webhooks::{
-            announcement::{Announcement, Notice},
-            delivery::{self, Delivery},
-        },
-    },
-};
+use quorate::{Cluster, cluster::TaskQueue, entity::Retry, shop::gateway::Sandbox};
 use quorate_client::outbound::Trust;
 use quorate_net::transport::memory::Network;
+use quorate_shop::webhooks::{
+    announcement::{Announcement, Notice},
+    delivery::{self, Delivery},
+};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
@@ -41,10 +34,10 @@ async fn shop_over(network: Network, nodes: usize, attempts_max: u32) -> Shop {
 
 async fn shop_trusting(trust: Trust, network: Network, nodes: usize, attempts_max: u32) -> Shop {
     let retry = Retry { attempts_max, backoff_min_ms: 10, backoff_max_ms: 100, attempt_timeout_ms: 30_000 };
-    let mut builder = quorate::shop::register_trusting(Cluster::in_memory_over(network, nodes), Sandbox, trust);
+    let mut builder =
+        Cluster::in_memory_over(network, nodes).map_runtime(|runtime| quorate_shop::register(runtime, Sandbox, trust));
     for slot in 0..4 {
-        let queue =
-            TaskQueue { retry, concurrency: Some(quorate::shop::webhooks::CONCURRENCY), ..TaskQueue::default() };
+        let queue = TaskQueue { retry, concurrency: Some(quorate_shop::webhooks::CONCURRENCY), ..TaskQueue::default() };
         builder = builder.task_queue(&format!("webhook-{slot}"), queue);
     }
     let shop = Shop::start_on(builder, nodes).await;
@@ -203,14 +196,14 @@ async fn a_receiver_that_never_answers_holds_up_no_other() {
     register(&shop, &stuck, &["order.created"]).await;
     register(&shop, &willing, &["order.created"]).await;
     // More orders than the limit on concurrent deliveries per endpoint.
-    let orders = quorate::shop::webhooks::CONCURRENCY + 8;
+    let orders = quorate_shop::webhooks::CONCURRENCY + 8;
     let one = |number: usize| {
         let shop = &shop;
         async move { place(shop, 0, &format!("o-{number}")).await }
     };
     join_all((0..orders).map(one)).await;
     willing.wait_until("the other has all of them", |it| it.taken().len() == orders).await;
-    assert!(stuck.taken().len() <= quorate::shop::webhooks::CONCURRENCY, "a bound per endpoint");
+    assert!(stuck.taken().len() <= quorate_shop::webhooks::CONCURRENCY, "a bound per endpoint");
     shop.stop().await;
 }
 
@@ -342,7 +335,7 @@ async fn a_disabled_endpoint_hears_nothing_and_not_later_either() {
     receiver.wait_until("it is tried", |it| it.seen().values().any(|seen| *seen > 1)).await;
     assert_eq!(change(&shop, &endpoint, json!({"disabled": true})).await.is(200).body["status"], "disabled");
     let nothing_waits = |body: &Value| body["data"].as_array().is_some_and(Vec::is_empty);
-    shop.wait_until("/admin/v1/tasks", "what waited is dropped", nothing_waits).await;
+    shop.wait_until("/admin/v1/jobs", "what waited is dropped", nothing_waits).await;
     receiver.change_temper(|_, _| Fault::None);
     let unheard = place(&shop, 1, "o-2").await;
     let confirmed = |body: &Value| body["status"] == "confirmed";
@@ -357,7 +350,7 @@ async fn a_disabled_endpoint_hears_nothing_and_not_later_either() {
     let before = receiver.taken().len();
     let third = place(&shop, 0, "o-3").await;
     shop.wait_until(&format!("/v1/orders/{third}"), "it is confirmed", confirmed).await;
-    shop.wait_until("/admin/v1/tasks", "nothing is asked for", nothing_waits).await;
+    shop.wait_until("/admin/v1/jobs", "nothing is asked for", nothing_waits).await;
     assert_eq!(receiver.taken().len(), before);
     shop.stop().await;
 }
@@ -425,7 +418,7 @@ async fn events_after_reenabling(shop: &Shop, endpoint: &Value, receiver: &Recei
     receiver.release();
     shop.send("POST", &format!("/v1/orders/{id}/fulfillments")).text("{}").await_answer().await.is(200);
     receiver.wait_until("a later event arrives", |it| it.types_of(id).iter().any(|it| it == "order.fulfilled")).await;
-    shop.wait_until("/admin/v1/tasks", "the old job has ended", |body| body["data"] == json!([])).await;
+    shop.wait_until("/admin/v1/jobs", "the old job has ended", |body| body["data"] == json!([])).await;
     receiver.types_of(id)
 }
 
@@ -541,7 +534,7 @@ async fn a_receiver_with_https_hears_all_and_one_that_is_not_trusted_hears_nothi
         let of = |task: &&Value| task["last_error"].as_str().is_some_and(|error| error.contains(why));
         tasks["data"].as_array().is_some_and(|tasks| tasks.iter().find(of).is_some())
     };
-    shop.wait_until("/admin/v1/tasks", "what waits says why", waits).await;
+    shop.wait_until("/admin/v1/jobs", "what waits says why", waits).await;
     assert!(stranger.seen().is_empty(), "not a word went there");
     // After the endpoint moves to a trusted URL, it receives the backlog.
     change(&shop, &other, json!({"url": trusted.url})).await.is(200);
@@ -567,7 +560,7 @@ async fn what_cannot_be_an_endpoint_is_refused_by_name() {
     }
     assert_eq!(shop.send("POST", &format!("{ROUTE}?x=1")).json(&json!({"url": url})).problem().await.0, 400);
     assert_eq!(shop.send("PUT", ROUTE).json(&json!({"url": url})).problem().await.0, 405);
-    for _ in 0..quorate::shop::webhooks::ENDPOINTS_MAX {
+    for _ in 0..quorate_shop::webhooks::ENDPOINTS_MAX {
         shop.send("POST", ROUTE).json(&json!({"url": url})).await_answer().await.is(201);
     }
     let one_more = shop.send("POST", ROUTE).json(&json!({"url": url})).await_answer().await.is(409);

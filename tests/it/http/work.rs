@@ -33,7 +33,7 @@ async fn start(nodes: usize) -> Shop {
 }
 
 async fn start_on(builder: Builder, nodes: usize) -> Shop {
-    Shop::start_on(quorate::work::register(builder), nodes).await
+    Shop::start_on(builder.app(quorate::work::Work::new()), nodes).await
 }
 
 /// One node whose time the test can move forward.

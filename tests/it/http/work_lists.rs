@@ -3,7 +3,8 @@
 mod upgrade;
 
 use super::{Shop, Value, json};
-use quorate::shop::{Order, order::Command};
+use quorate::shop::Order;
+use quorate_shop::order::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 const TO_SHIP: &str = "to_ship=true";

@@ -131,7 +131,7 @@ async fn a_discarded_letter_is_gone_and_its_task_never_runs() {
     let letter = letters(&cluster, 1, "given up").await.remove(0);
     let (shown, payload) = cluster.dead_letter(letter.id).await.expect("answers").expect("there");
     assert_eq!(shown, letter);
-    let expected = quorate::entity::encode_payload(mail("silent")).expect("encodes");
+    let expected = quorate_entity::encode_payload(mail("silent")).expect("encodes");
     assert_eq!(payload, expected);
     assert_eq!(cluster.discard_dead_letter(letter.id, key("k", 1)).await, Ok(Resolved { replayed: false }));
     assert_eq!(cluster.discard_dead_letter(letter.id, key("k", 1)).await, Ok(Resolved { replayed: true }));

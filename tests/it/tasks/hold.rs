@@ -142,7 +142,7 @@ async fn operators_change_nothing_during_a_hold() {
     let letter = letters(&cluster, 1, "its only attempt fails").await.remove(0);
     cluster.hold(PATIENCE).await.expect("it is held");
     let discarded = cluster.discard_dead_letter(letter.id, None).await;
-    assert_eq!(discarded, Err(quorate::Unavailable::held().into()));
+    assert_eq!(discarded, Err(quorate::Unavailable::Held.into()));
     assert_eq!(letters(&cluster, 1, "it stays").await, [letter]);
     cluster.shutdown().await;
 }

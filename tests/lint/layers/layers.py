@@ -4,7 +4,7 @@
 
 layers.toml orders the folders and files directly in each crate's `src/`. One may import only those of lower layers.
 `lib.rs` is above all, so a name that it exports again must be imported from where it is defined. Tests are not checked,
-and neither is `compat/`, which has old code of all layers.
+and neither is `stored/`, which reads the old data of all layers.
 """
 
 import sys
@@ -17,7 +17,7 @@ from tree_sitter import Language, Node, Parser
 
 PARSER = Parser(Language(tree_sitter_rust.language()))
 ROOT = "lib"
-COMPAT = "compat"
+STORED = "stored"
 Layers = list[list[str]]
 
 
@@ -33,7 +33,7 @@ def check(crate: Path, layers: Layers) -> Iterator[str]:
     source = crate / "src"
     height = {name: -depth for depth, layer in enumerate([[ROOT], *layers]) for name in layer}
     files = [file for file in sorted(source.rglob("*.rs")) if not is_test(file.relative_to(source))]
-    present = {module_of(file.relative_to(source))[0] for file in files} - {COMPAT}
+    present = {module_of(file.relative_to(source))[0] for file in files} - {STORED}
     yield from (f"{source}: layers.toml does not list `{name}`" for name in sorted(present - height.keys()))
     yield from (f"{source}: layers.toml lists `{name}`, which is absent" for name in sorted(height.keys() - present))
     for file in files:
@@ -42,7 +42,7 @@ def check(crate: Path, layers: Layers) -> Iterator[str]:
         if own == ROOT or own not in height:
             continue
         for line, name in imports(list(tokens(PARSER.parse(file.read_bytes()).root_node, len(module)))):
-            if name == COMPAT:
+            if name == STORED:
                 continue
             if name not in height:
                 yield f"{file}:{line}: `{own}` imports `{name}` through lib.rs"

@@ -41,7 +41,7 @@ impl Https {
 
     /// Outbound options that trust this CA.
     pub fn outbound(&self) -> outbound::Options {
-        outbound::Options { ca_file: Some(self.ca_file()) }
+        outbound::Options { ca_file: Some(self.ca_file()), allow: Vec::new() }
     }
 
     /// A port on loopback, for a server that is certified as `name`.

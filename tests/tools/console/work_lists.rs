@@ -42,7 +42,7 @@ async fn tabs_show_the_units_to_ship_and_the_unpaid_orders() {
     browser.fill("Customer or order number", "mug").await;
     browser.wait(&format!("frame.data.matched[0] === 'sku' && {SHOWN} === '{unpaid}'")).await;
     open_tab(&mut browser, "All", &[&refunded, &unpaid, &reduced]).await;
-    browser.read_in(&format!("[data-key={refunded}]"), "Confirmed Refunded").await;
+    browser.read_in(&format!("[data-key={refunded}]"), "Confirmed Refunded Sandbox").await;
     browser.read_in(&format!("[data-key={reduced}]"), "Cancelled: 1 × mug").await;
     close(browser).await;
 }

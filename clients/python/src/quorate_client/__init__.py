@@ -10,7 +10,6 @@ await send_receipt.delay("ord_1")
 ```
 """
 
-from ._moved import *  # noqa: F403 - the module paths of releases
 from .actors.actor import Actor
 from .actors.reference import ActorRef
 from .api.collection import Collection, Prefix
@@ -45,7 +44,8 @@ from .errors import (
     UnavailableError,
     VersionMismatchError,
 )
-from .tasks.task import AsyncResult, Signature, Task
+from .tasks.result import AsyncResult
+from .tasks.task import Signature, Task
 from .values.envelopes import CodecError, ValueCodec
 from .workflows.context import Child, Workflow
 from .workflows.definition import WorkflowDef
@@ -103,3 +103,8 @@ __all__ = [
     "current_step",
     "current_task",
 ]
+
+# Tracebacks and recorded errors name an exception as programs import it.
+for _name in __all__:
+    if isinstance(_exported := globals()[_name], type) and issubclass(_exported, BaseException):
+        _exported.__module__ = __name__

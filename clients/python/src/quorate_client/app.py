@@ -31,11 +31,12 @@ from .durable import turns
 from .durable.kinds import Kind
 from .durable.lists import Runs
 from .tasks import limits
-from .tasks.enqueue import enqueue_batch, enqueue_call, enqueue_calls
+from .tasks.enqueue import enqueue, enqueue_all, enqueue_batch
 from .tasks.names import check_unambiguous, default_name, find
 from .tasks.options import TaskOptions, check, new_task, resolve
+from .tasks.result import AsyncResult
 from .tasks.schedule import Schedule
-from .tasks.task import AsyncResult, Signature, Task, encode_all, send_or_defer
+from .tasks.task import Signature, Task, encode_all, send_or_defer
 from .transport.batches import Batches
 from .transport.http import AsyncIO, BlockingIO, Caller, run_blocking
 from .transport.retries import Nodes
@@ -398,7 +399,7 @@ class Quorate:
             result: AsyncResult[R] = AsyncResult(self, None, parameters=parameters)
 
             def send() -> None:
-                result._id = run_blocking(enqueue_call(self.sync.caller, signature, task))["id"]
+                result._id = run_blocking(enqueue(self.sync.caller, task, key, queue=signature.queue))["id"]
 
             on_commit = signature.options.get("on_commit", True)
             send_or_defer(send, [task], on_commit=on_commit, has_codec=self.caller.codec is not None)
@@ -406,7 +407,7 @@ class Quorate:
         # It is sent now, also if the caller does not await it. A codec would hold up or fail a shared request.
         if key is None and self.caller.codec is None:
             return AsyncResult(self, None, self._new_tasks.add_in(loop, signature.queue, task), parameters=parameters)
-        sending = asyncio.create_task(enqueue_call(self.caller, signature, task))
+        sending = asyncio.create_task(enqueue(self.caller, task, key, queue=signature.queue))
         self._sending.add(sending)
         sending.add_done_callback(self._sending.discard)
         return AsyncResult(self, None, sending, parameters=parameters)
@@ -418,7 +419,7 @@ class Quorate:
         calls = list(signatures)
         if turns.enqueue_with_turn(self, calls, idempotency_key):
             return [AsyncResult(self, None, parameters=call.parameters) for call in calls]
-        sent = await enqueue_calls(self.caller, calls, encode_all(calls, traced=not idempotency_key), idempotency_key)
+        sent = await enqueue_all(self.caller, encode_all(calls, traced=not idempotency_key), idempotency_key)
         return [
             AsyncResult(self, task["id"], parameters=call.parameters) for call, task in zip(calls, sent, strict=True)
         ]

@@ -12,9 +12,9 @@ from .api.resources import Documents, Queues, Schedules, Tasks
 from .api.shop import Inventory, Orders, Payments
 from .durable.lists import BlockingRuns, Runs
 from .durable.turns import enqueue_with_turn
-from .tasks.enqueue import enqueue_calls
-from .tasks.result import ResultApp
-from .tasks.task import AsyncResult, Signature, encode_all, send_or_defer
+from .tasks.enqueue import enqueue_all
+from .tasks.result import AsyncResult, ResultApp
+from .tasks.task import Signature, encode_all, send_or_defer
 from .transport.http import Caller, blocking, run_blocking
 
 R = TypeVar("R")
@@ -50,7 +50,7 @@ class Blocking:
             return results
 
         def send() -> None:
-            sent = run_blocking(enqueue_calls(self.caller, calls, tasks, idempotency_key))
+            sent = run_blocking(enqueue_all(self.caller, tasks, idempotency_key))
             for result, task in zip(results, sent, strict=True):
                 result._id = task["id"]
 
@@ -70,8 +70,13 @@ class BlockingOrders:
         self.list = blocking(orders.list)
         self.events = blocking(orders.events)
         self.cancel = blocking(orders.cancel)
+        self.resolve = blocking(orders.resolve)
+        self.record_payment = blocking(orders.record_payment)
+        self.undo_payment = blocking(orders.undo_payment)
+        self.credit = blocking(orders.credit)
         self.fulfill = blocking(orders.fulfill)
         self.correct_tracking = blocking(orders.correct_tracking)
+        self.undo_fulfillment = blocking(orders.undo_fulfillment)
         self.take_back = blocking(orders.take_back)
         self.refund = blocking(orders.refund)
         self.update = blocking(orders.update)

@@ -15,6 +15,9 @@ if TYPE_CHECKING:
 class QuorateError(Exception):
     """The base of all errors from the cluster."""
 
+    idempotency_key: str | None = None
+    """The key of the write that failed. Repeat the call with it, and the write takes effect only once."""
+
 
 class NodesUnreachableError(QuorateError, ConnectionError):
     """No node answered in time. If the request was a write, it may have happened."""
@@ -80,7 +83,7 @@ class UnavailableError(ApiError, statuses=(429, 502, 503, 507)):
 
 
 class OutcomeUnknownError(ApiError, statuses=(504,)):
-    """The write may have happened. It is safe to send it again with the same idempotency key."""
+    """The write may have happened, or a part of it. It is safe to send it again with `idempotency_key`."""
 
 
 class TaskError(QuorateError):

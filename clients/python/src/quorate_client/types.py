@@ -167,6 +167,7 @@ class Order(TypedDict):
     payments: NotRequired[list[RecordedPayment]]
     credits: NotRequired[list[Credit]]
     reservation: NotRequired[str]
+    sandbox: NotRequired[bool]
     redacted_at: NotRequired[str]
     version: int
     created_at: str
@@ -227,6 +228,7 @@ class Payment(TypedDict):
     gateway_reference: NotRequired[str]
     return_url: NotRequired[str]
     dispute: NotRequired[Dispute]
+    sandbox: NotRequired[bool]
     redacted_at: NotRequired[str]
     expires_at: NotRequired[str]
     version: int

@@ -43,6 +43,14 @@ pub struct Erased {
 }
 
 impl Erased {
+    /// Those of the records whose erasures this backup may lack, oldest first.
+    pub fn after(mut records: Vec<Self>, backup: &BackupHeader) -> Vec<Self> {
+        let (lineage, taken_at) = (backup.lineage(), time(backup.taken_at_ms));
+        records.retain(|erased| erased.is_needed_for(&lineage, taken_at));
+        records.sort_by_key(|erased| erased.recorded_at);
+        records
+    }
+
     /// True if a backup of this cluster, from this time, may have the entities as they were before the erasure.
     fn is_needed_for(&self, lineage: &Lineage, taken_at: SystemTime) -> bool {
         let is_related = |cluster: &ClusterId| *cluster == lineage.cluster || lineage.ancestors.contains_key(cluster);
@@ -94,17 +102,22 @@ impl Store {
     /// [`Error::Unusable`] if any record cannot be read. [`Error::Empty`] if the store has neither records nor backups,
     /// as with a wrong name.
     pub async fn erasures_after(&self, backup: &BackupHeader) -> Result<Vec<Erased>, Error> {
-        let names: Vec<String> = self.list_erased().await?.into_iter().map(|(name, _)| name).collect();
-        if names.is_empty() && self.list().await?.is_empty() {
+        let all = self.erasures().await?;
+        if all.is_empty() && self.list().await?.is_empty() {
             return Err(Error::Empty { store: self.name.clone() });
         }
+        Ok(Erased::after(all, backup))
+    }
+
+    /// All records of erasures.
+    ///
+    /// # Errors
+    /// [`Error::Unusable`] if any record cannot be read.
+    pub async fn erasures(&self) -> Result<Vec<Erased>, Error> {
+        let names: Vec<String> = self.list_erased().await?.into_iter().map(|(name, _)| name).collect();
         let read = stream::iter(names).map(|name| async move { self.erased(&name).await });
         let all: Vec<Option<Erased>> = read.buffered(AT_ONCE).try_collect().await?;
-        let (lineage, taken_at) = (backup.lineage(), time(backup.taken_at_ms));
-        let mut needed: Vec<Erased> = all.into_iter().flatten().collect();
-        needed.retain(|erased| erased.is_needed_for(&lineage, taken_at));
-        needed.sort_by_key(|erased| erased.recorded_at);
-        Ok(needed)
+        Ok(all.into_iter().flatten().collect())
     }
 
     /// Deletes the records that are older than `keep`, and that no backup needs. A younger one may be needed by a
@@ -129,7 +142,11 @@ impl Store {
 
     /// The paths of the records, each with the time when it was written.
     async fn list_erased(&self) -> Result<Vec<(String, SystemTime)>, Error> {
-        let found = self.place.list(ERASURES).await.map_err(|error| self.unusable(&format!("{ERASURES}: {error}")))?;
+        let found = match self.place.list(ERASURES).await {
+            // No record can be below a file.
+            Err(error) if error.kind() == io::ErrorKind::NotADirectory => Vec::new(),
+            found => found.map_err(|error| self.unusable(&format!("{ERASURES}: {error}")))?,
+        };
         let records = found.into_iter().filter(|(name, _)| name.ends_with(SUFFIX));
         Ok(records.map(|(name, written_at)| (format!("{ERASURES}/{name}"), written_at)).collect())
     }

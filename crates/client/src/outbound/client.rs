@@ -1,14 +1,15 @@
 //! Requests over `reqwest`. It opens connections when needed, and keeps a limited number of them while idle.
 
 use super::{
-    Error, Trust,
+    Error, Guard, Trust,
     trust::{root_cause, tls_config},
 };
 use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
-use hyper::{HeaderMap, Request, StatusCode, http::uri::Scheme};
-use reqwest::{Body, redirect, retry};
-use std::time::Duration;
+use hyper::{HeaderMap, Request, StatusCode, Uri};
+use hyper_util::client::proxy::matcher::Matcher;
+use reqwest::{Body, Url, redirect, retry};
+use std::{sync::Arc, time::Duration};
 use tokio::sync::OnceCell;
 use tokio_rustls::rustls::RootCertStore;
 
@@ -27,16 +28,44 @@ pub struct Client {
     /// Timeout for connecting, TLS included.
     connect_timeout: Duration,
     idle_time_max: Duration,
+    /// Selects the requests that go to a proxy.
+    proxies: Option<Box<Matcher>>,
+    guard: Option<Arc<Guard>>,
+    direct: Pools,
+    proxied: Pools,
+}
+
+#[derive(Default)]
+struct Pools {
     http: OnceCell<reqwest::Client>,
     /// Created when it is first needed, because that reads the system's authorities.
     https: OnceCell<reqwest::Client>,
 }
 
 impl Client {
-    /// Creates a client without connecting. `connect_timeout` includes TLS.
+    /// Creates a client without connecting. `connect_timeout` includes TLS. It uses no proxy.
     pub fn new(trust: Trust, connect_timeout: Duration) -> Self {
-        let (http, https) = (OnceCell::new(), OnceCell::new());
-        Self { trust, connect_timeout, idle_time_max: IDLE_TIME_MAX, http, https }
+        Self {
+            trust,
+            connect_timeout,
+            idle_time_max: IDLE_TIME_MAX,
+            proxies: None,
+            guard: None,
+            direct: Pools::default(),
+            proxied: Pools::default(),
+        }
+    }
+
+    /// Follows the variables `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY`.
+    #[must_use]
+    pub fn with_proxies(self) -> Self {
+        Self { proxies: Some(Box::new(Matcher::from_env())), ..self }
+    }
+
+    /// Sends only to the addresses that `guard` permits. A proxy itself may have any address.
+    #[must_use]
+    pub fn with_guard(self, guard: Guard) -> Self {
+        Self { guard: Some(Arc::new(guard)), ..self }
     }
 
     /// Sends a request once and reads the whole response. After an error, the request may or may not have been carried
@@ -66,10 +95,16 @@ impl Client {
     }
 
     async fn begin(&self, request: Request<Bytes>) -> Result<reqwest::Response, Error> {
-        // Waits for the authorities before connecting, so that loading them does not use up the timeout.
-        let client = self.client(request.uri().scheme() == Some(&Scheme::HTTPS)).await.map_err(unreachable)?;
         let request = reqwest::Request::try_from(request);
         let request = request.map_err(|error| Error(format!("cannot be sent: {}", root_cause(&error))))?;
+        let is_proxied = self.is_proxied(request.url());
+        if let Some(guard) = &self.guard {
+            let host = request.url().host_str().unwrap_or_default();
+            let checked = if is_proxied { Box::pin(guard.check_proxied(host)).await } else { guard.check_direct(host) };
+            checked.map_err(|forbidden| unreachable(forbidden.to_string()))?;
+        }
+        // Waits for the authorities before connecting, so that loading them does not use up the timeout.
+        let client = self.client(request.url().scheme() == "https", is_proxied).await.map_err(unreachable)?;
         client.execute(request).await.map_err(|error| match error.is_connect() {
             true if error.is_timeout() => unreachable(format!("not within {:?}", self.connect_timeout)),
             true => unreachable(root_cause(&error)),
@@ -77,11 +112,18 @@ impl Client {
         })
     }
 
-    async fn client(&self, is_https: bool) -> Result<&reqwest::Client, String> {
+    fn is_proxied(&self, url: &Url) -> bool {
+        let Some(proxies) = &self.proxies else { return false };
+        url.as_str().parse::<Uri>().is_ok_and(|uri| proxies.intercept(&uri).is_some())
+    }
+
+    async fn client(&self, is_https: bool, is_proxied: bool) -> Result<&reqwest::Client, String> {
         let create = || async {
-            let tls = match is_https {
-                true => self.trust.config().await?.as_ref().clone(),
-                false => tls_config(RootCertStore::empty())?,
+            let tls = match (is_https, is_proxied) {
+                (true, _) => self.trust.config().await?.as_ref().clone(),
+                // The proxy may have an https URL. One without it must work on a system without authorities.
+                (false, true) if self.trust.config().await.is_ok() => self.trust.config().await?.as_ref().clone(),
+                (false, _) => tls_config(RootCertStore::empty())?,
             };
             let builder = reqwest::Client::builder()
                 .use_preconfigured_tls(tls)
@@ -89,13 +131,19 @@ impl Client {
                 .pool_max_idle_per_host(IDLE_MAX)
                 .pool_idle_timeout(self.idle_time_max)
                 .redirect(redirect::Policy::none())
-                .no_proxy()
                 // `hyper-util` still repeats a request if its idle connection had closed before the first byte was
                 // written. hyper returns the request only in that case (`TrySendError::take_message`).
                 .retry(retry::never());
+            let builder = match &self.guard {
+                // reqwest reads the same variables with the same `Matcher`, and dials only the proxy.
+                _ if is_proxied => builder,
+                Some(guard) => builder.no_proxy().dns_resolver(guard.clone()),
+                None => builder.no_proxy(),
+            };
             builder.build().map_err(|error| root_cause(&error))
         };
-        let client = if is_https { &self.https } else { &self.http };
+        let pools = if is_proxied { &self.proxied } else { &self.direct };
+        let client = if is_https { &pools.https } else { &pools.http };
         client.get_or_try_init(create).await
     }
 }
@@ -202,6 +250,24 @@ mod tests {
                 assert!(client.exchange(request(&url, 1)).await.is_ok());
             }
             assert_eq!(count.borrow().accepted, dialled, "{idle_time_max:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn guard_holds_for_each_spelling_of_an_address_with_and_without_a_proxy() {
+        let ((url, count), (proxy, proxy_count)) = (server(1).await, server(1).await);
+        let guarded = |allowed: &[_]| client().with_guard(Guard::new(allowed, "n1"));
+        let proxied = Client { proxies: Some(Box::new(Matcher::builder().http(proxy).build())), ..guarded(&[]) };
+        for client in [guarded(&[]), proxied] {
+            for host in ["127.0.0.1", "localhost", "a.localhost", "2130706433", "0x7f.1", "[::ffff:127.0.0.1]"] {
+                let refused = client.exchange(request(&url.replace("127.0.0.1", host), 1)).await;
+                assert!(matches!(&refused, Err(Error(why)) if why.contains("`outbound.allow`")), "{host}: {refused:?}");
+            }
+        }
+        assert_eq!((count.borrow().accepted, proxy_count.borrow().accepted), (0, 0));
+        let allowing = guarded(&["127.0.0.0/8".parse().expect("a range")]);
+        for host in ["127.0.0.1", "localhost"] {
+            assert!(allowing.exchange(request(&url.replace("127.0.0.1", host), 1)).await.is_ok(), "{host}");
         }
     }
 

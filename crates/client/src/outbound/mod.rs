@@ -1,13 +1,17 @@
 //! HTTP/1.1 requests to other systems, for the card gateway and for webhooks.
 //!
-//! The client follows no redirects, uses no proxy, and sends each request once; the caller decides about retries. It
-//! sends an https request only to a server with a valid certificate.
+//! The client follows no redirects, and sends each request once; the caller decides about retries. It sends an https
+//! request only to a server with a valid certificate.
 
 mod client;
+mod guard;
+mod range;
 mod trust;
 mod url;
 
 pub use client::{ANSWER_BYTES_MAX, Client};
+pub use guard::{Forbidden, Guard};
+pub use range::{BadRange, Range};
 pub use trust::{Options, Trust};
 pub use url::{BadUrl, HttpUrl, Origin};
 

@@ -1,5 +1,6 @@
-//! The certificate authorities that this node trusts: those of the system, and those in `[outbound]`.
+//! The certificate authorities and the internal addresses that this node trusts.
 
+use super::Range;
 use serde::{Deserialize, Serialize};
 use std::{
     error::Error,
@@ -26,14 +27,19 @@ pub struct Options {
     /// A PEM file with certificate authorities that the node trusts for card gateways and webhook receivers, in
     /// addition to those of the operating system.
     pub ca_file: Option<PathBuf>,
+    /// Address ranges, such as `"10.77.0.0/24"`, to which this node may send webhooks although they are on its own
+    /// machine or network. A node whose `node.http` is a loopback address needs none. See
+    /// docs/shop/webhooks.md#receivers-in-your-network.
+    pub allow: Vec<Range>,
 }
 
-/// The trusted authorities. Cheap to clone.
+/// The trusted authorities and address ranges. Cheap to clone.
 #[derive(Clone)]
 pub struct Trust(Arc<Inner>);
 
 struct Inner {
     more: RootCertStore,
+    allowed: Vec<Range>,
     /// Created when it is first needed, because that reads the system's authorities.
     config: OnceCell<Arc<ClientConfig>>,
 }
@@ -43,14 +49,14 @@ impl Trust {
     /// and `SSL_CERT_DIR` name instead.
     #[must_use]
     pub fn system() -> Self {
-        Self::and(RootCertStore::empty())
+        Self::and(RootCertStore::empty(), Vec::new())
     }
 
     /// # Errors
     /// One line for the operator, if `outbound.ca_file` holds no certificates.
     pub fn of(options: &Options) -> Result<Self, String> {
         let more = options.ca_file.as_deref().map(|file| authorities("outbound.ca_file", file)).transpose()?;
-        Ok(Self::and(more.unwrap_or_else(RootCertStore::empty)))
+        Ok(Self::and(more.unwrap_or_else(RootCertStore::empty), options.allow.clone()))
     }
 
     /// Trusts the authorities in `file` and no others. Errors call the file `name`.
@@ -59,11 +65,17 @@ impl Trust {
     /// One line for the operator, if the file holds no certificates.
     pub fn only(name: &str, file: &Path) -> Result<Self, String> {
         let config = OnceCell::new_with(Some(Arc::new(tls_config(authorities(name, file)?)?)));
-        Ok(Self(Arc::new(Inner { more: RootCertStore::empty(), config })))
+        Ok(Self(Arc::new(Inner { more: RootCertStore::empty(), allowed: Vec::new(), config })))
     }
 
-    fn and(more: RootCertStore) -> Self {
-        Self(Arc::new(Inner { more, config: OnceCell::new() }))
+    fn and(more: RootCertStore, allowed: Vec<Range>) -> Self {
+        Self(Arc::new(Inner { more, allowed, config: OnceCell::new() }))
+    }
+
+    /// The ranges in `outbound.allow`.
+    #[doc(hidden)]
+    pub fn allowed(&self) -> &[Range] {
+        &self.0.allowed
     }
 
     /// Opens TLS to `host`, written as in the URL.

@@ -6,14 +6,33 @@
 //!   field for the missing one, often without an error. Serde reports each skipped field to the serializer. Bincode
 //!   ignores that report; this wrapper returns an error.
 
+use crate::codec;
 use serde::ser::{
     Error, Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant, SerializeTuple,
     SerializeTupleStruct, SerializeTupleVariant, Serializer,
 };
-use std::fmt::Display;
+use std::{cell::Cell, fmt::Display};
 
-/// The error for a value with too many levels.
-pub const TOO_DEEP: &str = "it is nested too deeply";
+thread_local! {
+    /// Set when a value has too many levels. The error of a serializer can carry only a text.
+    static IS_TOO_DEEP: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Runs `encode`, which serializes a [`Checked`] value. Returns [`codec::Error::TooDeep`] if it fails for the depth.
+#[inline]
+pub fn detect_too_deep<T>(
+    what: &'static str,
+    encode: impl FnOnce() -> Result<T, codec::Error>,
+) -> Result<T, codec::Error> {
+    IS_TOO_DEEP.set(false);
+    encode().map_err(|error| if IS_TOO_DEEP.get() { codec::Error::TooDeep { what } } else { error })
+}
+
+#[cold]
+fn too_deep<E: Error>() -> E {
+    IS_TOO_DEEP.set(true);
+    E::custom("it is nested too deeply")
+}
 
 /// Serializes like the inner value. Fails if that has more than this number of levels, or if it skips a field although
 /// the codec has no `NAMES`.
@@ -31,7 +50,7 @@ struct Checker<S, const NAMES: bool>(S, u16);
 impl<S, const NAMES: bool> Checker<S, NAMES> {
     #[inline]
     fn below<E: Error>(&self, levels: u16) -> Result<u16, E> {
-        self.1.checked_sub(levels).ok_or_else(|| E::custom(TOO_DEEP))
+        self.1.checked_sub(levels).ok_or_else(too_deep)
     }
 }
 

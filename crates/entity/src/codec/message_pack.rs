@@ -3,7 +3,7 @@
 //! Types with a text form (addresses, UUIDs, dates) are written as text. Serde buffers values for `flatten`, `tag` and
 //! `untagged`, and can then read back only the text form (serde issue 2172).
 
-use super::{Checked, Error, check_end, wire::Buffer};
+use super::{Checked, Error, check_end, detect_too_deep, wire::Buffer};
 use rmp_serde::{Deserializer, Serializer};
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -12,9 +12,11 @@ const DEPTH_MAX: usize = 128;
 
 pub fn encode<T: Serialize + ?Sized>(what: &'static str, value: &T, levels: u16) -> Result<Buffer, Error> {
     let value = Checked::<T, true>(value, levels);
-    let mut buffer = Buffer::take();
-    let written = value.serialize(&mut Serializer::new(&mut buffer.0).with_struct_map().with_human_readable());
-    written.map(|()| buffer).map_err(|error| Error::Malformed { what, detail: error.to_string() })
+    detect_too_deep(what, || {
+        let mut buffer = Buffer::take();
+        let written = value.serialize(&mut Serializer::new(&mut buffer.0).with_struct_map().with_human_readable());
+        written.map(|()| buffer).map_err(|error| Error::Malformed { what, detail: error.to_string() })
+    })
 }
 
 pub fn decode<T: DeserializeOwned>(what: &'static str, mut bytes: &[u8]) -> Result<T, Error> {

@@ -290,6 +290,7 @@ impl From<RestoreError> for Problem {
             RestoreError::NotEmpty { .. } => Self::new(Code::NotEmpty, detail),
             RestoreError::Superseded { .. } => Self::new(Code::Conflict, detail),
             RestoreError::Unavailable(unavailable) => unavailable.into(),
+            other => Self::unmapped(&other),
         }
     }
 }

@@ -59,10 +59,9 @@ pub struct StatusWithLinks {
     differing_settings: Vec<DifferingSetting>,
     /// The settings that differ from those of the restored backup, and for which work waits.
     unaccepted_settings: Vec<Difference>,
-    /// The certificates of all members. During a rolling upgrade, only those of this node.
+    /// The certificates of all members.
     certificates: Vec<MemberCertificate>,
-    /// No value during a rolling upgrade.
-    backups: Option<BackupOutcomes>,
+    backups: BackupOutcomes,
     /// With `?lag=true`: the replicas that lag, on all nodes that this node reaches.
     #[serde(skip_serializing_if = "Option::is_none")]
     lagging_replicas: Option<Vec<LaggingReplica>>,
@@ -108,7 +107,7 @@ pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithL
     };
     let now_ms = cluster.now_ms();
     let certificates: Vec<_> = upkeep.certificates.iter().map(|one| MemberCertificate::of(one, now_ms)).collect();
-    let backups = upkeep.backups.map(|backups| BackupOutcomes::of(backups, now_ms));
+    let backups = BackupOutcomes::of(upkeep.backups, now_ms);
     let hold = cluster.hold_status().await.map(SeenHold::from);
     let nodes = cluster.members().iter().filter(|member| !member.leaving).count();
     let growing_to = cluster.growing_to();
@@ -118,7 +117,7 @@ pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithL
     warnings.extend(cluster.restore_warning());
     warnings.extend(too_many_nodes(nodes, &cluster.shards()).filter(|_| growing_to.is_none()));
     warnings.extend(certificate_warnings(&certificates));
-    warnings.extend(backups.as_ref().and_then(BackupOutcomes::warning));
+    warnings.extend(backups.warning());
     let notices = cluster.notices().iter().map(ToString::to_string).collect();
     let differences = cluster.setting_differences().into_iter();
     let differing_settings = differences.map(|(node, key)| DifferingSetting { node, key }).collect();
@@ -234,6 +233,7 @@ impl From<RemoveError> for Problem {
             RemoveError::LastMember(_) => Self::new(Code::Conflict, error.to_string()),
             RemoveError::IdempotencyKeyReused => Self::key_reused(),
             RemoveError::Unavailable(unavailable) => unavailable.into(),
+            other => Self::unmapped(&other),
         }
     }
 }

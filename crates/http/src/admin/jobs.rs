@@ -31,7 +31,7 @@ const LETTER: &str = "dl_";
 const LIMIT_DEFAULT: u64 = 20;
 
 pub fn routes() -> Routes {
-    routes![jobs, tasks, dead_letters, dead_letter, retry, discard]
+    routes![jobs, dead_letters, dead_letter, retry, discard]
 }
 
 /// A job that has not ended.
@@ -154,20 +154,6 @@ pub async fn jobs(State(api): State<Api>, uri: Uri) -> Result<Json<List<TaskView
     Ok(page(api.cluster.tasks(after, limit).await?))
 }
 
-/// Another path for `/admin/v1/jobs`.
-///
-/// It does not list the tasks of queues.
-#[utoipa::path(
-    get, operation_id = "list_tasks", path = "/admin/v1/tasks", tag = "administration", params(PageParams),
-    responses(
-        (status = 200, description = "A page of jobs", body = List<TaskView>),
-        (status = 429, response = ProblemResponse),
-    )
-)]
-pub async fn tasks(api: State<Api>, uri: Uri) -> Result<Json<List<TaskView>>, Problem> {
-    jobs(api, uri).await
-}
-
 /// List the dead letters: jobs and messages to entities that were given up.
 ///
 /// Sorted by id, from the owners of all shards.
@@ -253,6 +239,7 @@ fn answer(id: &str, resolution: &'static str, resolved: Result<Resolved, Resolve
         ResolveError::NotFound(_) => no_letter(id),
         ResolveError::IdempotencyKeyReused => Problem::key_reused(),
         ResolveError::Unavailable(unavailable) => unavailable.into(),
+        other => Problem::unmapped(&other),
     })?;
     let mut response = Json(ResolvedLetter { id: id.to_owned(), resolution }).into_response();
     if resolved.replayed {

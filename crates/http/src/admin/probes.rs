@@ -123,7 +123,7 @@ fn joined(phase: Phase) -> Check {
     let (ok, detail) = match phase {
         Phase::Joining => (false, "waiting for its seeds, or joining"),
         Phase::Left => (false, "this node has left the cluster permanently"),
-        Phase::Recovering | Phase::Ready | Phase::Draining => (true, "a member"),
+        _ => (true, "a member"),
     };
     Check { name: "joined", ok, detail: detail.into() }
 }

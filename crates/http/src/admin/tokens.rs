@@ -23,7 +23,7 @@ use axum::{
     extract::{Path, State},
     http::Uri,
 };
-use quorate_runtime::__private::{Feature, StoredToken, TokenChange, TokenEntry, TokenRefusal};
+use quorate_runtime::__private::{StoredToken, TokenChange, TokenEntry, TokenRefusal};
 use quorate_telemetry::__private::program;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -157,7 +157,6 @@ pub async fn resume(
     OptionalChange(change): OptionalChange<Nothing>,
 ) -> Result<Json<ResumedToken>, Problem> {
     check_existing_name(&name)?;
-    change.api.cluster.require(Feature::SuspendedTokens)?;
     store(&name, change.map(|_| TokenChange::Resume(name.clone()))).await?;
     Ok(Json(ResumedToken { name, suspended: false }))
 }

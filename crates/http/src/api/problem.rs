@@ -133,13 +133,14 @@ impl Problem {
             AskError::IdempotencyKeyReused => Self::key_reused(),
             AskError::VersionMismatch { actual } => Self::version_mismatch(actual),
             AskError::Unavailable(unavailable) => Self::of_unavailable(unavailable),
+            _ => Self::unmapped(&"a variant of `AskError`"),
         }
     }
 
     fn of_unavailable(unavailable: Unavailable) -> Self {
         use Unavailable as U;
         match unavailable {
-            why if why.is_owner_too_old() => Self::new(
+            U::TooOld { .. } => Self::new(
                 Code::Upgrading,
                 "a node that the request needs runs a build that is too old; nothing happened",
             )
@@ -149,21 +150,20 @@ impl Problem {
                 format!("shard {shard} currently has no quorum or no owner; nothing happened"),
             )
             .retry_after(1),
-            why if why.is_setting_differs() || why.is_actor_down() => {
-                Self::new(Code::NotReady, why.to_string()).retry_after(1)
-            }
-            why if why.is_replicas_differ() => Self::new(Code::Conflict, why.to_string()),
-            why if why.is_held() => {
-                Self::new(Code::Held, "an operator has held the cluster, so it refuses writes").retry_after(5)
-            }
+            // Clients try another node at once after `not-ready`, and that is the remedy here, too.
+            why @ U::SettingDiffers { .. } => Self::new(Code::NotReady, why.to_string()).retry_after(1),
+            why @ U::ActorDown { .. } => Self::new(Code::ActorDown, why.to_string()).retry_after(1),
+            why @ U::ReplicasDiffer { .. } => Self::new(Code::ReplicasDiffer, why.to_string()),
+            U::Held => Self::new(Code::Held, "an operator has held the cluster, so it refuses writes").retry_after(5),
             U::OutcomeUnknown { shard } => Self::new(
                 Code::OutcomeUnknown,
-                format!(
-                    "shard {shard} has not replied in time, or a hosted actor has failed on the request; retry with \
-                     the same Idempotency-Key"
-                ),
+                format!("no reply has come from shard {shard} in time; retry with the same Idempotency-Key"),
             )
             .retry_after(1),
+            U::ActorFailed { .. } => {
+                Self::new(Code::ActorFailed, "a hosted actor has failed on the request, which may have taken effect")
+                    .retry_after(1)
+            }
             U::Overloaded { limit } => {
                 Self::new(Code::Overloaded, format!("{limit} is at its limit; nothing happened")).retry_after(1)
             }
@@ -171,7 +171,7 @@ impl Problem {
             U::UnknownType { entity_type } => {
                 Self::new(Code::UnknownEntityType, format!("no entity type `{entity_type}` is registered"))
             }
-            U::Invalid { detail } => Self::new(Code::ValidationFailed, detail),
+            U::Invalid { detail } | U::UnknownCommand { detail } => Self::new(Code::ValidationFailed, detail),
             U::Frozen { .. } => {
                 Self::new(Code::Frozen, "the stored state of the resource violates an invariant; nothing happened")
             }
@@ -196,7 +196,14 @@ impl Problem {
             )
             .retry_after(10),
             U::ShuttingDown => Self::new(Code::ShuttingDown, "this node is stopping; nothing happened").retry_after(1),
+            other => Self::unmapped(&other),
         }
+    }
+
+    /// The problem for a variant of a non-exhaustive error that has no mapping. That is a defect of this crate.
+    pub(crate) fn unmapped(error: &dyn std::fmt::Display) -> Self {
+        tracing::error!(%error, "an error has no HTTP status");
+        Self::new(Code::Internal, Code::Internal.title())
     }
 
     /// The JSON body of the response.
@@ -313,13 +320,17 @@ mod tests {
         let key = || "k".to_owned();
         let defect = Unavailable::InvalidDecision { key: key(), detail: "x".into() };
         assert_eq!(status_of(defect), (500, "entity-failed", None));
-        let old = Unavailable::owner_too_old(key(), "x");
+        let old = Unavailable::TooOld { is_owner: true, detail: "x".into() };
         assert_eq!(status_of(old), (503, "upgrading", Some(5)));
         let large = Unavailable::DecisionTooLarge { key: key(), bytes: 2, limit: 1 };
         assert_eq!(status_of(large), (413, "decision-too-large", None));
         assert_eq!(status_of(Unavailable::Restoring { shard }), (503, "restoring", Some(5)));
         assert_eq!(status_of(Unavailable::DiskFull { shard }), (507, "disk-full", Some(10)));
-        assert_eq!(status_of(Unavailable::held()), (503, "held", Some(5)));
+        assert_eq!(status_of(Unavailable::Held), (503, "held", Some(5)));
+        assert_eq!(status_of(Unavailable::SettingDiffers { key: key() }), (503, "not-ready", Some(1)));
+        assert_eq!(status_of(Unavailable::ReplicasDiffer { shard }), (409, "replicas-differ", None));
+        assert_eq!(status_of(Unavailable::ActorDown { key: key(), cause: key() }), (503, "actor-down", Some(1)));
+        assert_eq!(status_of(Unavailable::ActorFailed { key: key(), cause: key() }), (504, "actor-failed", Some(1)));
         assert_eq!(status_of(Unavailable::ShuttingDown), (503, "shutting-down", Some(1)));
     }
 

@@ -14,13 +14,14 @@
 //!
 //! Invariants: requests are compared only as digests; a token is never shown; tokens that
 //! cannot be used let nobody in, unless others were in use before. Without tokens there is no such check,
-//! and `local` guards administration.
+//! and `closed` and `local` keep other machines out.
 
 #[doc(hidden)]
 pub mod access;
 pub(crate) mod agreement;
 #[doc(hidden)]
 pub mod audit;
+pub(crate) mod closed;
 pub(crate) mod local;
 mod refusal;
 mod revocation;

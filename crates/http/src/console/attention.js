@@ -132,7 +132,7 @@ const openLink = (...path) => h("a", { href: link(path) }, "Open");
 
 /** One case for all jobs of a handler: they usually fail for the same reason. */
 async function jobCases() {
-  const tasks = await readList("GET /admin/v1/tasks", {}, { keep: (task) => task.attempts > 0 && isUnclaimed(task), most: 1000 });
+  const tasks = await readList("GET /admin/v1/jobs", {}, { keep: (task) => task.attempts > 0 && isUnclaimed(task), most: 1000 });
   const failing = tasks.data;
   return [...new Set(failing.map((task) => task.handler))].map((handler) => {
     const all = failing.filter((task) => task.handler === handler);

@@ -171,7 +171,7 @@ addPage({
   path: "jobs", group: "Operations", name: "Jobs",
   icon: "M2.4 4.4l1.2 1.2L6 3.2M2.4 11.2l1.2 1.2L6 10M8.6 4.6h5M8.6 11.4h5",
   load: async () => {
-    const [tasks, metrics] = await Promise.all([attempt(call("GET /admin/v1/tasks", { query: { limit: LIST_MAX } })), call("GET /metrics")]);
+    const [tasks, metrics] = await Promise.all([attempt(call("GET /admin/v1/jobs", { query: { limit: LIST_MAX } })), call("GET /metrics")]);
     return { tasks, queues: queuesOf(parse(metrics)) };
   },
   show: ({ tasks, queues }) => [

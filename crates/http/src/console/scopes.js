@@ -24,9 +24,7 @@ const SCOPED_PAGES = new Map([
 const NOUNS = { queues: "Queue", workflows: "Workflow kind", actors: "Actor kind", documents: "Collection" };
 
 async function readRights() {
-  const token = await call("GET /console", { headers: { accept: "application/json" } });
-  // A node of an older version answers with the page.
-  rights.token = token.scopes === undefined ? { role: "admin", scopes: [] } : token;
+  rights.token = await call("GET /console", { headers: { accept: "application/json" } });
 }
 
 const isLimited = () => rights.token !== null && (rights.token.scopes.length > 0 || rights.token.role === "metrics");

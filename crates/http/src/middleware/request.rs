@@ -22,6 +22,7 @@ use crate::{
         self, Caller, Guard,
         agreement::{self, Admission},
         audit::{self, RefusalLimit},
+        closed::Closed,
     },
     options::Options,
 };
@@ -59,6 +60,8 @@ pub struct Gate {
     trusted: Trusted,
     /// `None` without tokens.
     guard: Option<Guard>,
+    /// `None` with tokens, or with `http.open`.
+    closed: Option<Closed>,
     refusal_limit: RefusalLimit,
     /// `None` if the cluster's settings do not apply to these routes.
     shared: Option<SharedSettings>,
@@ -86,7 +89,8 @@ impl Gate {
             agreement::share(shared, guard.as_ref(), &options.trusted_origins);
         }
         let trusted = Trusted::of(&options.trusted_origins);
-        Arc::new(Self { phase, trusted, guard, refusal_limit: RefusalLimit::default(), shared, cluster })
+        let closed = Closed::of(options, cluster.as_ref().map(|cluster| &cluster.config().node));
+        Arc::new(Self { phase, trusted, guard, closed, refusal_limit: RefusalLimit::default(), shared, cluster })
     }
 
     /// Wraps each route of a router; see the module.
@@ -104,7 +108,8 @@ impl Gate {
         caller: Option<&Caller>,
         next: &mut Route,
     ) -> impl Future<Output = Response> + use<> {
-        let checked = match cors::cross_site_refusal(&self.trusted, &request) {
+        let foreign = self.closed.as_ref().and_then(|closed| closed.refusal(&request)).map(Problem::into_response);
+        let checked = match foreign.or_else(|| cors::cross_site_refusal(&self.trusted, &request)) {
             Some(refusal) => Checked::Answered(refusal),
             None => self.check_agreement(&request, caller),
         };
@@ -152,7 +157,7 @@ impl Gate {
 
     fn refusal_by_cluster(&self, admission: Admission) -> Option<Response> {
         let key = admission.objection(self.shared.as_ref()?)?;
-        Some(Problem::from(Unavailable::setting_differs(key)).into_response())
+        Some(Problem::from(Unavailable::SettingDiffers { key: key.to_string() }).into_response())
     }
 
     /// A route waits for the node to join. If the cluster's settings then refuse the request, the route does not go on.

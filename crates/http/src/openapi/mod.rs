@@ -11,9 +11,9 @@ pub use crate::api::schemas::{
     ConsistencyParam, ConsistencyWord, KeyHeader, PageParams, ProblemResponse, WriteHeaders,
 };
 
-// Internals that a release has exported.
+// The included apps share these.
 #[doc(hidden)]
-pub use crate::api::schemas::{Binary, ClusterEventType, ClusterStreamHeaders, StreamedClusterEvent, either_way};
+pub use crate::api::schemas::either_way;
 #[doc(hidden)]
 pub use complete::WEBHOOKS;
 

@@ -6,6 +6,7 @@ pub mod tokens;
 
 pub use role::Role;
 
+use axum::http::uri::Authority;
 use bytesize::ByteSize;
 use quorate_runtime::config::Invalid;
 use std::time::Duration;
@@ -65,11 +66,15 @@ pub struct Options {
     #[serde(with = "humantime_serde")]
     pub event_silence_max: Duration,
     /// The access tokens that this node accepts. Each has a `name`, a `role` (`metrics`, `read`, `write` or `admin`),
-    /// and one of `token`, `token_file` and `sha256`. Without tokens, everyone who reaches the port can use `/v1`, and
-    /// `/admin/v1` accepts only requests from a loopback address, such as 127.0.0.1. See
+    /// and one of `token`, `token_file` and `sha256`. Without tokens, the node serves only its own machine. See
     /// docs/operate/security.md#access-tokens.
     #[serde(deserialize_with = "tokens::read_list")]
     pub tokens: Vec<TokenOptions>,
+    /// Lets a node without `tokens` serve the network, under any host name. Everybody who reaches the port can then read
+    /// and change all data. See docs/operate/security.md#without-tokens.
+    pub open: bool,
+    /// Further host names to which a node without `tokens` answers, such as that of a proxy on its machine.
+    pub hosts: Vec<String>,
     /// The other web sites whose pages may use the API from a browser (CORS). Write each as `https://shop.example`. A
     /// write from a page of any other site gets 403 `cross-site`.
     pub trusted_origins: Vec<String>,
@@ -96,6 +101,8 @@ impl Default for Options {
             event_streams_max: 1000,
             event_silence_max: Duration::from_secs(15),
             tokens: Vec::new(),
+            open: false,
+            hosts: Vec::new(),
             trusted_origins: Vec::new(),
             tls: tls::Options::default(),
         }
@@ -115,6 +122,13 @@ impl Options {
                 "write each as https://HOST or https://HOST:PORT, in lower case",
             )
         }));
+        found.extend(self.hosts.iter().filter(|host| !is_host(host)).map(|host| {
+            Invalid::new(
+                &["http.hosts"],
+                format!("{host:?} is not a host name"),
+                "write each as shop.example, without a scheme, a port or a wildcard",
+            )
+        }));
         if self.body_memory_max.as_u64() < self.body_bytes_max.as_u64().saturating_mul(2) {
             found.push(Invalid::new(
                 &["http.body_bytes_max", "http.body_memory_max"],
@@ -124,6 +138,16 @@ impl Options {
         }
         found
     }
+
+    /// True if the node may serve only its own machine, because it has neither `tokens` nor `open`.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        self.tokens.is_empty() && !self.open
+    }
+}
+
+fn is_host(text: &str) -> bool {
+    !text.contains('*') && text.parse::<Authority>().is_ok_and(|authority| authority.host() == text)
 }
 
 /// The origins in a list that no browser would send in this form.
@@ -146,5 +170,11 @@ mod tests {
         assert_eq!(options.header_read_timeout, Duration::from_millis(500));
         assert_eq!(options.connections_max, Options::default().connections_max);
         assert!(toml::from_str::<Options>("conections_max = 1").is_err());
+    }
+
+    #[test]
+    fn a_host_has_no_scheme_port_or_wildcard() {
+        assert!(["shop.example", "proxy", "192.0.2.1", "[2001:db8::1]"].into_iter().all(is_host));
+        assert!(!["https://shop.example", "shop.example:80", "*.example", "a b", ""].into_iter().any(is_host));
     }
 }

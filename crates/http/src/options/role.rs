@@ -6,6 +6,7 @@ use std::fmt;
 /// The rights of a token. Each role includes those before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum Role {
     /// Read the metrics.
     Metrics,

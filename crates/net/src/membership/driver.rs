@@ -1,7 +1,7 @@
 //! The task that runs an [`Engine`] with a clock, packets and a seal.
 
 use super::{
-    Datagrams, Engine, Load, PACKET_BYTES_MAX, State, View,
+    Datagrams, Engine, PACKET_BYTES_MAX, State, View,
     announce::REMEMBERED_MAX,
     impaired::{DelayQueue, DelayedPacket},
     seal::{Rejected, Seal},
@@ -44,7 +44,6 @@ pub(super) struct Shared {
 /// Requests to the driver. Later ones replace earlier ones, so no queue is needed.
 #[derive(Default)]
 pub(super) struct Inbox {
-    pub load: Option<Load>,
     addresses: VecDeque<String>,
     ending: Option<Ending>,
 }
@@ -108,9 +107,6 @@ impl Driver {
                 break ending;
             }
             self.engine.remember(inbox.addresses.into());
-            if let Some(load) = inbox.load {
-                self.engine.set_load(load);
-            }
             self.drain();
             self.hand_on_late();
             self.engine.advance(self.started.elapsed());

@@ -269,17 +269,13 @@ async fn many_nodes_share_a_process_over_memory() {
 }
 
 #[tokio::test]
-async fn load_and_remembered_peers_reach_the_engine() {
-    let options = Options { load_period: Duration::from_millis(10), ..quick() };
+async fn remembered_peers_reach_the_engine() {
     let (first, address) = socket();
-    let a =
-        start(&options, local(1, &address, 1), CLUSTER, SECRET, first, vec![], Impairments::none()).expect("starts");
+    let _running =
+        start(&quick(), local(1, &address, 1), CLUSTER, SECRET, first, vec![], Impairments::none()).expect("starts");
     let b = member(2, &[]);
     b.membership.remember([address]);
     b.wait_state(1, State::Alive).await;
-    let load = super::Load { shards_owned: 3, ..Default::default() };
-    a.update_load(load);
-    b.wait("the load of node 1", |view| view.get(&NodeId(1)).is_some_and(|m| m.record.load == load)).await;
 }
 
 #[test]

@@ -6,7 +6,7 @@
 mod settle;
 
 use super::{
-    Load, LocalRecord, Options, View,
+    LocalRecord, Options, View,
     announce::Announcer,
     handle::Error,
     identity::{ADDRESS_BYTES_MAX, ANYONE, Identity},
@@ -64,9 +64,7 @@ pub struct Engine {
     runtime: AccumulatingRuntime<Identity>,
     broadcast: RecordBroadcast,
     own: Record,
-    load: Load,
     published_at: Duration,
-    load_period: Duration,
     announcer: Announcer,
     announce_number: u64,
     timers: Timers,
@@ -110,9 +108,7 @@ impl Engine {
             runtime: AccumulatingRuntime::new(),
             broadcast,
             own,
-            load: Load::default(),
             published_at: Duration::ZERO,
-            load_period: options.load_period,
             announcer,
             announce_number: 0,
             timers: Timers::new(options.probe_period),
@@ -198,11 +194,6 @@ impl Engine {
     pub fn name_at(&self, address: &str) -> Option<String> {
         let at = self.view.values().find(|member| member.record.address == address);
         at.map(|member| member.record.name.clone())
-    }
-
-    /// Sets the load figures. They are sent at the next `load_period`.
-    pub fn set_load(&mut self, load: Load) {
-        self.load = load;
     }
 
     /// Adds addresses to call while they are not members. At most 256; a further one replaces the oldest.
@@ -330,9 +321,7 @@ impl Engine {
     }
 
     fn keep_house(&mut self, now: Duration) {
-        let since = now.saturating_sub(self.published_at);
-        let changed = self.load != self.own.load && since >= self.load_period;
-        if changed || since >= REFRESH_PERIOD {
+        if now.saturating_sub(self.published_at) >= REFRESH_PERIOD {
             self.publish(now);
         }
         let missing: Vec<_> = self.without_record().take(ASKS_MAX).collect();
@@ -359,7 +348,6 @@ impl Engine {
     fn publish(&mut self, now: Duration) {
         self.own.generation = self.foca.identity().generation;
         self.own.sequence += 1;
-        self.own.load = self.load;
         self.published_at = now;
         let result = self.own.encode().map_err(|e| e.to_string());
         let result = result.and_then(|bytes| self.foca.add_broadcast(&bytes).map_err(|e| e.to_string()));

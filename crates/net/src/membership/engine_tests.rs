@@ -1,7 +1,7 @@
 //! The protocol in virtual time: joins, deaths, stalls, lost packets, and known problems of foca.
 
 use super::{
-    Engine, Load, LocalRecord, MemberView, Options, State,
+    Engine, LocalRecord, MemberView, Options, State,
     identity::{ADDRESS_BYTES_MAX, Identity},
     simulation::{MS, SECOND, Simulation, address},
 };
@@ -188,17 +188,6 @@ fn a_late_joiner_gets_the_records_that_are_no_longer_sent_round() {
     simulation.loss = 0.3;
     simulation.restart(7, 1, 5000);
     simulation.run_until("the second joiner sees all", SECOND * 30, |s| (0..7).all(|i| s.state(7, i).is_some()));
-}
-
-#[test]
-fn load_figures_reach_everybody() {
-    let mut simulation = joined(6, 13);
-    simulation.loss = 0.1;
-    let load = Load { shards_owned: 5, entities_active: 70_000, requests_per_second: 12_345 };
-    simulation.engine(2).set_load(load);
-    simulation.run_until("all know the load of node 2", SECOND * 15, |s| {
-        (0..6).filter(|i| *i != 2).all(|i| s.member(i, 2).is_some_and(|m| m.record.load == load))
-    });
 }
 
 fn record_of(node: usize) -> LocalRecord {

@@ -9,7 +9,7 @@
 //!   same result.
 
 use super::{
-    Engine, Load, LocalRecord, Options, Packet, Record, View,
+    Engine, LocalRecord, Options, Packet, Record, View,
     datagram::PLAINTEXT_BYTES_MAX,
     identity::{ANYONE, Identity},
     record::RECORDS_MAX,
@@ -162,8 +162,7 @@ impl Talk {
         match input.below(8) {
             0 => self.engine.leave(self.now),
             1 => self.engine.repeat_farewell(self.now),
-            2 | 3 => self.engine.remember(vec![String::from_utf8_lossy(input.piece()).into_owned()]),
-            _ => self.engine.set_load(Load { shards_owned: input.number() as u32, ..Load::default() }),
+            _ => self.engine.remember(vec![String::from_utf8_lossy(input.piece()).into_owned()]),
         }
     }
 

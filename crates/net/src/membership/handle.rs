@@ -1,7 +1,7 @@
 //! Starts gossip, and controls it through a handle.
 
 use super::{
-    Datagrams, Engine, Load, LocalRecord, Options, RECORD_BYTES_MAX, Udp, View,
+    Datagrams, Engine, LocalRecord, Options, RECORD_BYTES_MAX, Udp, View,
     driver::{Driver, Ending, Shared},
     seal::Seal,
 };
@@ -103,12 +103,6 @@ impl Membership {
     /// The other members, and all changes among them. The channel closes when gossip has ended.
     pub fn view(&self) -> watch::Receiver<View> {
         self.view.clone()
-    }
-
-    /// Sets the load figures of this node. The latest ones are sent every `load_period`.
-    pub fn update_load(&self, load: Load) {
-        self.shared.inbox.lock().load = Some(load);
-        self.shared.wake.notify_one();
     }
 
     /// Adds addresses (`host:port`) to call, besides the seeds, while they are not members. The last 256 are kept.

@@ -50,6 +50,6 @@ pub use datagram::{Datagrams, PACKET_BYTES_MAX};
 pub use engine::{Counts, Engine, Packet, Refused};
 pub use handle::{Error, Membership, start, start_with};
 pub use options::Options;
-pub use record::{Load, LocalRecord, RECORD_BYTES_MAX, Record};
+pub use record::{LocalRecord, RECORD_BYTES_MAX, Record};
 pub use udp::Udp;
 pub use view::{MemberView, State, View};

@@ -38,10 +38,6 @@ pub struct Options {
     /// The interval at which this node contacts the seeds and the remembered peers that are not members at present.
     #[serde(with = "humantime_serde")]
     pub announce_period: Duration,
-    /// This key has no effect on a node. It is the minimum time between two reports of a node's load, and nodes send no
-    /// such reports.
-    #[serde(with = "humantime_serde")]
-    pub load_period: Duration,
     /// A member that has been down for this long is dropped from the list that gossip keeps.
     #[serde(with = "humantime_serde")]
     pub forget_after: Duration,
@@ -56,7 +52,6 @@ impl Default for Options {
             gossip_period: Duration::from_millis(200),
             exchange_period: Duration::from_secs(10),
             announce_period: Duration::from_secs(30),
-            load_period: Duration::from_secs(5),
             forget_after: Duration::from_secs(24 * 3600),
         }
     }
@@ -76,7 +71,7 @@ impl Options {
         short.into_iter().chain(pairs).flatten().collect()
     }
 
-    fn periods(&self) -> [(&'static str, Duration); 8] {
+    fn periods(&self) -> [(&'static str, Duration); 7] {
         [
             ("probe_period", self.probe_period),
             ("probe_timeout", self.probe_timeout),
@@ -84,7 +79,6 @@ impl Options {
             ("gossip_period", self.gossip_period),
             ("exchange_period", self.exchange_period),
             ("announce_period", self.announce_period),
-            ("load_period", self.load_period),
             ("forget_after", self.forget_after),
         ]
     }

@@ -30,17 +30,6 @@ pub struct LocalRecord {
     pub boot_id: u64,
 }
 
-/// The load of a node, as a hint for placement and display.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Load {
-    /// Number of shards that the node owns.
-    pub shards_owned: u32,
-    /// Number of entity actors on the node.
-    pub entities_active: u32,
-    /// The request rate that the node reports.
-    pub requests_per_second: u32,
-}
-
 /// The data that a node has published about itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
@@ -61,8 +50,8 @@ pub struct Record {
     pub http: String,
     /// The version of the software, for instance `0.1.0`.
     pub version: String,
-    /// The load that the node last published.
-    pub load: Load,
+    /// Always zeros. They are part of format 1, so other nodes cannot read a record without them.
+    pub(super) unused: [u32; 3],
 }
 
 impl Record {
@@ -76,7 +65,7 @@ impl Record {
             address: local.address,
             http: local.http,
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            load: Load { shards_owned: u32::MAX, entities_active: u32::MAX, requests_per_second: u32::MAX },
+            unused: [0; 3],
         };
         // Checked with its numbers at their longest, so that it fits whatever they become.
         let longest = Self { generation: u64::MAX, sequence: u64::MAX, ..record.clone() };
@@ -84,7 +73,7 @@ impl Record {
         if bytes > RECORD_BYTES_MAX {
             return Err(Error::RecordTooLarge { bytes });
         }
-        Ok(Self { load: Load::default(), ..record })
+        Ok(record)
     }
 
     pub(super) fn encode(&self) -> Result<Vec<u8>, Error> {
@@ -168,6 +157,13 @@ mod tests {
         bytes[0] = FORMAT + 1;
         bytes.extend([1, 2, 3]);
         assert_eq!(Record::decode(&bytes), Some(record));
+    }
+
+    #[test]
+    fn record_has_the_bytes_of_format_1() {
+        let record = Record { version: "0.1.5".into(), ..Record::new(local("a"), 5).expect("fits") };
+        let bytes = b"\x01\x07\x05\x01\x63\x01a\x0e127.0.0.1:7101\x0e127.0.0.1:8080\x050.1.5\0\0\0";
+        assert_eq!(record.encode().expect("encodes"), bytes);
     }
 
     #[test]

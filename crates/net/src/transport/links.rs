@@ -177,8 +177,9 @@ impl Links {
         let link = Link::new(id, process, slot.clone(), line, inlet, self.handler.clone(), &self.options);
         let former = {
             let mut open = self.open.write();
-            // Checked under the lock that `shut` takes, so that no link is added after it.
-            if self.closing.load(Ordering::Acquire) || open.contains_key(&id) {
+            // Checked under the lock that `shut` takes, so that no link is added after it. The same holds for a
+            // version that is refused meanwhile.
+            if self.closing.load(Ordering::Acquire) || open.contains_key(&id) || self.versions.check(version).is_err() {
                 return false;
             }
             open.insert(id, link.clone());
@@ -508,6 +509,10 @@ impl Transport for Arc<Links> {
 
     fn refuse_protocols_below(&self, version: u16) {
         self.versions.refuse_below(version);
+        let older: Vec<_> = self.open.read().values().filter(|link| link.process.version < version).cloned().collect();
+        for link in older {
+            self.drop_link(&link, "the cluster has finished its upgrade, and the link has an older version");
+        }
     }
 
     fn older_peer(&self) -> Option<String> {

@@ -52,7 +52,8 @@ pub async fn start(
     handler: Arc<dyn Handler>,
     impairments: Impairments,
 ) -> Result<Arc<dyn Transport>, StartError> {
-    let (links, _) = ractor_wire::start(options, identity, listener, handler, impairments).await?;
+    let (links, _) =
+        ractor_wire::start(options, identity, listener, handler, impairments, versions::Versions::default()).await?;
     Ok(Arc::new(links))
 }
 
@@ -78,7 +79,7 @@ pub struct Peer {
 
 /// The versions of the protocol between nodes that this build speaks: its own, and that of the last release.
 /// See docs/internals/protocol.md for what each one has changed.
-pub const PROTOCOLS: RangeInclusive<u16> = 5..=6;
+pub const PROTOCOLS: RangeInclusive<u16> = 6..=7;
 
 /// The state of the link with a peer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -185,7 +186,7 @@ pub trait Transport: Send + Sync + 'static {
         *PROTOCOLS.end()
     }
 
-    /// Refuses new connections with nodes that do not speak this version.
+    /// Closes the links with nodes that do not speak this version, and refuses new connections with them.
     #[doc(hidden)]
     fn refuse_protocols_below(&self, _version: u16) {}
 

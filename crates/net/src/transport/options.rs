@@ -61,8 +61,8 @@ pub struct Options {
     /// The maximum number of introductions that this node answers at a time. It refuses further ones. An introduction
     /// is a connection for a single request, such as that of a new node that asks to join.
     pub introductions_max: usize,
-    /// The certificates of the links. With all three files, links are encrypted, and each peer proves which node it is.
-    /// With none, links are not encrypted. See docs/operate/security.md#certificates.
+    /// The certificates of the links. With all three files, each peer proves which node it is. With none, it proves
+    /// only that it knows the cluster's secret. See docs/operate/security.md#certificates.
     pub tls: tls::Options,
 }
 
@@ -130,7 +130,7 @@ pub struct Identity {
     pub boot_id: u64,
     /// The cluster secret. Every node knows it, and none ever sends it.
     pub secret: Vec<u8>,
-    /// The node's certificate, if links are encrypted.
+    /// The node's certificate, if it has one.
     pub tls: Option<Tls>,
 }
 

@@ -39,6 +39,10 @@ impl Versions {
         self.oldest.load(Ordering::Relaxed)..=self.newest
     }
 
+    pub fn newest(&self) -> u16 {
+        self.newest
+    }
+
     pub fn refuse_below(&self, version: u16) {
         self.oldest.fetch_max(version, Ordering::Relaxed);
     }

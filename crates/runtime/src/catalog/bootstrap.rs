@@ -43,7 +43,7 @@ pub enum Introduction {
     },
     /// A node that starts on a used data directory asks for objections.
     Restart(Restart),
-    /// A member of this cluster asks for the addresses of the others. Nodes of protocol 2 answer with an error.
+    /// A member of this cluster asks for the addresses of the others.
     Addresses(ClusterId),
 }
 

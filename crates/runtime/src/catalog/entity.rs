@@ -59,7 +59,6 @@ pub struct State {
     pub last_node: u64,
     /// The highest epoch of a placement.
     pub epoch: u64,
-    /// Needs format 4 unless it has its default value.
     #[serde(rename = "layouts")]
     pub later: Tail<Later>,
 }
@@ -69,19 +68,16 @@ pub struct State {
 pub struct Later {
     #[serde(flatten)]
     pub layouts: Layouts,
-    /// Needs format 5 unless it has its default value.
     #[serde(default)]
     pub settings: Arc<Agreements>,
-    /// Needs format 5 unless it is empty.
     #[serde(default, skip_serializing_if = "Tokens::is_empty")]
     pub tokens: Tokens,
-    /// The protocol version that every member speaks. Needs format 6.
+    /// The protocol version that every member speaks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protocol: Option<u16>,
-    /// The restored backup's value of each pinned setting that the cluster does not have. Needs format 6.
+    /// The restored backup's value of each pinned setting that the cluster does not have.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unaccepted: ShortFingerprints,
-    /// Needs format 6.
     #[serde(default, skip_serializing_if = "Upkeep::is_empty")]
     pub upkeep: Arc<Upkeep>,
 }
@@ -120,24 +116,40 @@ pub enum Command {
     /// is ignored.
     Return(Member, Start),
     /// The member has been down for long. `incarnation` is its last known start.
-    Away { node: NodeId, incarnation: Incarnation },
+    Away {
+        node: NodeId,
+        incarnation: Incarnation,
+    },
     /// Removes the member with this name permanently. It may be down.
-    Leave { name: String },
+    Leave {
+        name: String,
+    },
     /// The voters of the group are exactly the intended replicas of this epoch.
-    Settled { group: GroupId, epoch: u64 },
-    /// Begins a move to this number of shards. Needs protocol 4.
-    Grow { shards: u16 },
-    /// A step of the move to the layout with this number. Needs protocol 4.
-    StepMove { layout: u16, step: MoveStep },
-    /// The shared settings of a member. Needs protocol 5.
-    Declare { node: NodeId, declaration: Declaration },
-    /// Needs protocol 5.
+    Settled {
+        group: GroupId,
+        epoch: u64,
+    },
+    /// Begins a move to this number of shards.
+    Grow {
+        shards: u16,
+    },
+    /// A step of the move to the layout with this number.
+    StepMove {
+        layout: u16,
+        step: MoveStep,
+    },
+    /// The shared settings of a member.
+    Declare {
+        node: NodeId,
+        declaration: Declaration,
+    },
     ChangeTokens(TokenChange),
-    /// These members speak this version. It is ignored if the cluster has further members. Needs protocol 6.
-    RaiseProtocol { protocol: u16, members: BTreeSet<NodeId> },
-    /// Needs protocol 6.
+    /// These members speak this version. It is ignored if the cluster has further members.
+    RaiseProtocol {
+        protocol: u16,
+        members: BTreeSet<NodeId>,
+    },
     ChangeRestored(RestoredChange),
-    /// Needs protocol 6.
     Report(Report),
 }
 

@@ -7,6 +7,7 @@
 mod agreements;
 pub mod bootstrap;
 mod callers;
+mod choice;
 mod entity;
 mod identity;
 mod layouts;
@@ -19,6 +20,7 @@ mod types;
 mod upkeep;
 
 pub use callers::Callers;
+pub use choice::Choice;
 pub use entity::{CATALOG_ID, Catalog, Command, Founding, Later, OLD_DIRECTORY_FIX, Rejection, Reply};
 pub use identity::{Identity, LastStart, View, load_instance};
 pub use layouts::{Layout, Layouts, MOVES_MAX, Move, MoveStep};

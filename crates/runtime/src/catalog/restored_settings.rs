@@ -2,6 +2,8 @@
 //!
 //! A backup leaves the cluster, and some settings are secrets. So it has only 16 bits of each value's hash. They show
 //! that a value has changed, but they confirm no guess: one of 65,536 wrong values has the same bits.
+//!
+//! A suspended job handler is stored like a setting that waits for an operator, under its [`suspension_key`].
 
 use super::{
     Later,
@@ -12,6 +14,8 @@ use std::collections::BTreeMap;
 
 /// Backups store short fingerprints, so this never changes.
 const CONTEXT: &str = "quorate setting in a backup 1";
+/// The catalog stores keys with this prefix, which no setting has.
+const SUSPENDED: &str = "suspended/";
 
 /// The fingerprint of a setting in a backup. `None` if the setting is unset, or an empty list.
 pub type ShortFingerprint = Option<u16>;
@@ -25,6 +29,18 @@ pub enum RestoredChange {
     Expect(ShortFingerprints),
     /// An operator accepts the cluster's value of this setting.
     Accept(String),
+}
+
+impl RestoredChange {
+    /// An operator ends the suspension of a job handler.
+    pub fn resume(handler: &str) -> Self {
+        Self::Accept(suspension_key(handler))
+    }
+}
+
+/// The key under which the catalog has the suspension of a job handler.
+pub fn suspension_key(handler: &str) -> String {
+    format!("{SUSPENDED}{handler}")
 }
 
 pub fn shorten(value: &Fingerprints) -> ShortFingerprint {
@@ -42,6 +58,7 @@ impl Later {
     pub fn settings_for_backup(&self) -> ShortFingerprints {
         let mut all = shorten_all(&self.settings);
         all.extend(self.unaccepted.clone());
+        all.retain(|key, _| !key.starts_with(SUSPENDED));
         all
     }
 

@@ -8,7 +8,8 @@
 use super::{
     View,
     agreements::{Agreements, Declaration, Fingerprints},
-    restored_settings::{ShortFingerprint, ShortFingerprints, shorten},
+    choice::Choice,
+    restored_settings::{ShortFingerprint, ShortFingerprints, shorten, suspension_key},
 };
 use parking_lot::RwLock;
 use quorate_entity::NodeId;
@@ -44,9 +45,14 @@ struct Inner {
     version: u64,
     agreements: Arc<Agreements>,
     differing: Vec<&'static str>,
+    choices: BTreeMap<&'static str, Choice>,
+    /// The choices that turn their work off.
+    off: Vec<&'static str>,
     pinned: BTreeMap<&'static str, Pinned>,
     /// The pinned settings that differ from those of the restored backup.
     unaccepted: Vec<&'static str>,
+    /// The job handlers that a restore suspends, each with `true` while it is suspended.
+    suspendable: BTreeMap<String, bool>,
     restore_check: RestoreCheck,
     check_wanted: Arc<Notify>,
 }
@@ -57,7 +63,7 @@ struct Pinned {
 }
 
 /// A restore stores its differences in the catalog before it opens a shard, but this node's copy of the catalog may be
-/// older. So the first job that depends on a pinned setting waits until the node has read the catalog. One read is
+/// older. So the first job that a restore may stop waits until the node has read the catalog. One read is
 /// enough, because a cluster with a job has data, and cannot be restored again.
 #[derive(Default, PartialEq, Eq)]
 enum RestoreCheck {
@@ -90,7 +96,36 @@ impl SharedSettings {
         self.0.write().sources.insert(key, Box::new(read));
     }
 
-    /// Makes the jobs of a handler wait while this node differs in one of these settings.
+    /// Adds a setting that has one of a few values.
+    pub fn add_choice(&self, key: &'static str, choice: Choice) {
+        let inner = &mut *self.0.write();
+        inner.choices.insert(key, choice);
+        inner.follow_choices();
+    }
+
+    /// True if the cluster's value of a choice turns its work off. Until the cluster has a value, this node's counts.
+    pub fn is_off(&self, key: &str) -> bool {
+        self.0.read().off.contains(&key)
+    }
+
+    /// True if this node takes the value of a choice from its cluster.
+    pub(crate) fn inherits(&self) -> bool {
+        self.0.read().choices.values().any(|choice| !choice.inherited.is_empty())
+    }
+
+    /// Takes the view that a release before 0.1.5 has stored. One without values is older than shared settings.
+    pub(crate) fn resume_old_release(&self, stored: &View) {
+        if stored.later.settings.values().next().is_none() {
+            self.0.write().choices.values_mut().for_each(Choice::keep_former);
+        }
+    }
+
+    /// The sentences for operators about this node's choices.
+    pub(crate) fn notices(&self) -> Vec<&'static str> {
+        self.0.read().choices.values().filter_map(Choice::notice).collect()
+    }
+
+    /// Makes the jobs of a handler wait while this node differs in one of these settings, or while one of them is off.
     pub fn guard_jobs(&self, handler: &'static str, keys: &'static [&'static str]) {
         self.0.write().jobs.insert(handler, keys);
     }
@@ -98,6 +133,11 @@ impl SharedSettings {
     /// Pins a setting. `values` are all that it can have, and `blocks` names the work that depends on it.
     pub fn pin(&self, key: &'static str, values: &'static [&'static str], blocks: &'static str) {
         self.0.write().pinned.insert(key, Pinned { values, blocks });
+    }
+
+    /// Makes each restore suspend the jobs of a handler, until an operator resumes it.
+    pub fn suspend_after_restore(&self, handler: &str) {
+        self.0.write().suspendable.insert(handler.to_owned(), false);
     }
 
     /// True if the setting is pinned.
@@ -119,11 +159,16 @@ impl SharedSettings {
     pub(crate) fn stops_jobs(&self, handler: &str, is_restored: &dyn Fn() -> bool) -> bool {
         {
             let inner = self.0.read();
-            let Some(keys) = inner.jobs.get(handler) else { return false };
-            if inner.difference(keys).is_some() {
+            let keys = inner.jobs.get(handler).copied().unwrap_or_default();
+            let is_suspended = inner.suspendable.get(handler).copied();
+            if is_suspended == Some(true)
+                || inner.difference(keys).is_some()
+                || inner.off.iter().any(|key| keys.contains(key))
+            {
                 return true;
             }
-            if inner.restore_check == RestoreCheck::Done || !keys.iter().any(|key| inner.pinned.contains_key(key)) {
+            let depends_on_restore = is_suspended.is_some() || keys.iter().any(|key| inner.pinned.contains_key(key));
+            if inner.restore_check == RestoreCheck::Done || !depends_on_restore {
                 return false;
             }
         }
@@ -182,6 +227,16 @@ impl SharedSettings {
         self.0.read().unaccepted.clone()
     }
 
+    /// The entries with which a restore suspends job handlers in the catalog.
+    pub(crate) fn suspensions(&self) -> ShortFingerprints {
+        self.0.read().suspendable.keys().map(|handler| (suspension_key(handler), None)).collect()
+    }
+
+    pub(crate) fn suspended(&self) -> Vec<String> {
+        let inner = self.0.read();
+        inner.suspendable.iter().filter(|(_, is_suspended)| **is_suspended).map(|(name, _)| name.clone()).collect()
+    }
+
     pub(crate) fn declaration(&self) -> Declaration {
         self.0.read().sources.iter().map(|(key, read)| ((*key).to_owned(), read())).collect()
     }
@@ -202,7 +257,11 @@ impl SharedSettings {
             inner.agreements = view.later.settings.clone();
             let pinned = inner.pinned.keys().copied();
             inner.unaccepted = pinned.filter(|key| view.later.unaccepted.contains_key(*key)).collect();
+            for (handler, is_suspended) in &mut inner.suspendable {
+                *is_suspended = view.later.unaccepted.contains_key(&suspension_key(handler));
+            }
         }
+        inner.follow_choices();
         inner.differing.clear();
         for (key, read) in &inner.sources {
             if inner.agreements.value(key).is_some_and(|agreed| *agreed != read()) {
@@ -213,6 +272,19 @@ impl SharedSettings {
 }
 
 impl Inner {
+    fn follow_choices(&mut self) {
+        self.off.clear();
+        for (&key, choice) in &mut self.choices {
+            let agreed = self.agreements.value(key);
+            choice.inherit(agreed);
+            if choice.is_off(agreed) {
+                self.off.push(key);
+            }
+            let own = choice.fingerprints();
+            self.sources.insert(key, Box::new(move || own.clone()));
+        }
+    }
+
     fn difference(&self, keys: &[&str]) -> Option<&'static str> {
         self.differing.iter().chain(&self.unaccepted).copied().find(|key| keys.contains(key))
     }

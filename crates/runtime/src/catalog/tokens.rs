@@ -48,9 +48,9 @@ pub enum TokenChange {
     Create(String, StoredToken),
     /// Removes the token with this name.
     Revoke(String),
-    /// Replaces the suspended tokens by these. It leaves out those whose name or text is in use. Needs protocol 6.
+    /// Replaces the suspended tokens by these. It leaves out those whose name or text is in use.
     Restore(BTreeMap<String, StoredToken>),
-    /// Ends the suspension of the token with this name, if it has one. Needs protocol 6.
+    /// Ends the suspension of the token with this name, if it has one.
     Resume(String),
 }
 
@@ -60,7 +60,7 @@ pub struct TokenEntry {
     /// The token.
     #[serde(flatten)]
     pub token: Arc<StoredToken>,
-    /// True from a restore until an operator resumes the token. Needs format 6 unless it is false.
+    /// True from a restore until an operator resumes the token.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_suspended: bool,
 }

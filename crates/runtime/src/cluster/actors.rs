@@ -44,8 +44,8 @@ impl<A: Hosted> HostedRef<A> {
     /// Sends a request, at most once, and waits for the reply. It also waits while the actor starts or moves.
     ///
     /// # Errors
-    /// [`Unavailable::OutcomeUnknown`] if the actor may have got the request, but no reply has come. After every other
-    /// error, it has not got it.
+    /// [`Unavailable::ActorFailed`] if the actor has failed after it had begun the request. [`Unavailable::OutcomeUnknown`]
+    /// if it may have got the request, but no reply has come for another reason. After every other error, it has not got it.
     pub async fn ask(&self, request: A::Request) -> Result<A::Reply, Unavailable> {
         let reply = self.send(request, Awaited::Reply).await?;
         codec::decode("reply", &reply).map_err(|error| {
@@ -119,7 +119,8 @@ impl Cluster {
         let Some(known) = self.node().services.hosted.get(name) else { return why };
         if matches!(why, Unavailable::UnknownType { .. }) {
             Unavailable::too_old_for_actor(name, "it is not registered there")
-        } else if known.allows(id) && why == Unavailable::no_such_id(name, id) {
+        } else if known.allows(id) && matches!(why, Unavailable::Invalid { .. }) {
+            // An owner calls a request to an actor invalid only if it does not know the id.
             Unavailable::too_old_for_actor(name, format!("the id `{id}` is not registered there"))
         } else {
             why
@@ -160,13 +161,8 @@ async fn lines_of(
     query: &ActorQuery,
     timeout: Duration,
 ) -> Result<Vec<ActorLine>, Unavailable> {
-    let answer = match router.ask_shard(shard, Ask::Hosted(HostedAsk::List(query.clone())), timeout).await {
-        Err(why) if why.is_owner_too_old() => router.ask_shard(shard, Ask::Actors(query.clone()), timeout).await,
-        answer => answer,
-    };
-    match answer? {
+    match router.ask_shard(shard, Ask::Hosted(HostedAsk::List(query.clone())), timeout).await? {
         Answer::Hosted(HostedAnswer::List(lines)) => Ok(lines),
-        Answer::Actors(statuses) => Ok(statuses.into_iter().map(ActorLine::from).collect()),
         _ => Err(Unavailable::unexpected_reply()),
     }
 }

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     catalog::Catalog,
     clock::Clock,
-    config::{self, AddedKeys, Config, Settings, sections::warn_of_loopback},
+    config::{self, Config, sections::warn_of_loopback},
     node::{Engines, Node, OpenEmpty, OpenGossip, OpenLinks, faults::FaultSwitch},
     owner::{Threads, hosted::Lease},
     replica::{
@@ -55,7 +55,6 @@ const ABORT_WARNING: &str = "this program was built with `panic = \"abort\"`: a 
 pub struct Builder {
     registry: Registry,
     kind: Kind,
-    added_keys: AddedKeys,
     changes: Vec<Change>,
     clock: Clock,
     extensions: Vec<Extend>,
@@ -119,6 +118,7 @@ pub struct Environment {
 
 /// The reason why a node could not start, as one line for the operator.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum StartError {
     /// The configuration must change.
     #[error("{0}")]
@@ -138,7 +138,6 @@ impl Builder {
         Self {
             registry,
             kind,
-            added_keys: AddedKeys::default(),
             changes: Vec::new(),
             clock: Clock::default(),
             extensions: vec![Box::new(feed::register) as Extend],
@@ -264,19 +263,6 @@ impl Builder {
         self
     }
 
-    /// Sets `node.owner_priority`, which is 1 by default. The reachable replica with the highest one owns its shard.
-    pub fn owner_priority(mut self, priority: u32) -> Self {
-        self.added_keys.node.owner_priority = priority;
-        self
-    }
-
-    /// Sets the keys that have no field in [`Config`].
-    #[doc(hidden)]
-    pub fn added_keys(mut self, keys: AddedKeys) -> Self {
-        self.added_keys = keys;
-        self
-    }
-
     /// Lets the node start although it misreads stored entities of this type, and only logs that. Use it if those
     /// entities are no longer needed.
     pub fn accept_misread(mut self, entity_type: &str) -> Self {
@@ -332,17 +318,15 @@ impl Builder {
         }
         // If this future is dropped, the nodes that have started stop again.
         let mut nodes = Nodes { all: Vec::new(), are_owned: true };
-        let added = self.added_keys.clone();
-        for (released, engines, mut extended) in self.prepare()? {
+        for (config, engines, mut extended) in self.prepare()? {
             let no_threads = |error| StartError::Failed(format!("cannot start threads: {error}"));
             let own_runtime = needs_own_runtime.then(OwnRuntime::start).transpose().map_err(no_threads)?;
             extended.owner_services.threads =
                 own_runtime.as_ref().map(|own| Threads { node: own.handle(), ..Threads::current() });
-            let settings = Settings { released, added: added.clone() };
             let attachment = attachment.clone();
             let start = async move {
                 let app = (extended.registry.clone(), extended.owner_services.clone());
-                let node = Node::start(settings, app, engines).await?;
+                let node = Node::start(config, app, engines).await?;
                 node.attachment.get_or_init(|| attachment);
                 extended.begin(&node);
                 Ok(node)

@@ -415,8 +415,7 @@ fn outcome_label<R>(error: &AskError<R>) -> &'static str {
         AskError::VersionMismatch { .. } => "version_mismatch",
         AskError::Unavailable(Unavailable::NoQuorum { .. }) => "no_quorum",
         AskError::Unavailable(Unavailable::OutcomeUnknown { .. }) => "unknown",
-        AskError::Unavailable(why) if why.is_held() => "held",
-        AskError::Unavailable(why) if why.is_owner_too_old() => "unavailable",
+        AskError::Unavailable(Unavailable::Held) => "held",
         AskError::Unavailable(Unavailable::Overloaded { .. }) => "overloaded",
         AskError::Unavailable(_) => "unavailable",
     }

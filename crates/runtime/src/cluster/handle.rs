@@ -190,12 +190,6 @@ impl Cluster {
         self.node().disk_warning()
     }
 
-    /// The values of the keys that have no field in [`Config`].
-    #[doc(hidden)]
-    pub fn added_keys(&self) -> &crate::config::AddedKeys {
-        &self.node().settings.added
-    }
-
     /// The cut links of this node, and of the members that it is linked with.
     pub fn cut_links(&self) -> Vec<CutLink> {
         self.node().cut_links()

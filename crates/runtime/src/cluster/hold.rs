@@ -71,7 +71,7 @@ pub enum HoldError {
 }
 
 impl Cluster {
-    /// Holds the cluster until [`Cluster::end_hold`], also through restarts. Commands get [`Unavailable::held`], and
+    /// Holds the cluster until [`Cluster::end_hold`], also through restarts. Commands get [`Unavailable::Held`], and
     /// timers, jobs and tells wait. Reads and backups go on, so a backup has every write that was ever acknowledged.
     ///
     /// Jobs in progress get `wait` to end, at most [`HOLD_WAIT_MAX`]. Repeating the call changes nothing.

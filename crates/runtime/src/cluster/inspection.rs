@@ -36,6 +36,7 @@ pub struct Resolved {
 
 /// The reason why a dead letter was neither retried nor discarded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum ResolveError {
     /// It was retried or discarded before, or never existed.
     #[error("there is no dead letter {0}")]

@@ -17,6 +17,7 @@ const FOUNDED_TICK: Duration = Duration::from_millis(50);
 
 /// The reason why a member cannot be removed. Nothing happened.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum RemoveError {
     /// The cluster has no such member.
     #[error("there is no member `{0}`")]

@@ -42,6 +42,7 @@ impl FromStr for Receipt {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
 pub enum Verdict {
     /// It applied this entry at this position.
     Confirmed,

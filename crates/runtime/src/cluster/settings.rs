@@ -9,12 +9,6 @@ impl Extension<'_> {
     pub fn shared_settings(&self) -> &SharedSettings {
         &self.registry.settings
     }
-
-    /// Adds a sentence about this node's settings that no operator may overlook. The log and the console show it.
-    #[doc(hidden)]
-    pub fn notice(&mut self, text: &'static str) {
-        self.registry.notices.push(text);
-    }
 }
 
 impl Cluster {
@@ -30,7 +24,9 @@ impl Cluster {
     /// This node differs from its cluster in one of them.
     #[doc(hidden)]
     pub fn check_settings(&self, keys: &[&str]) -> Result<(), Unavailable> {
-        self.shared_settings().difference(keys).map_or(Ok(()), |key| Err(Unavailable::setting_differs(key)))
+        self.shared_settings()
+            .difference(keys)
+            .map_or(Ok(()), |key| Err(Unavailable::SettingDiffers { key: key.to_string() }))
     }
 
     /// The name of a member and the key of a setting, for each difference from the cluster.
@@ -39,9 +35,9 @@ impl Cluster {
         self.node().setting_differences()
     }
 
-    /// The sentences from [`Extension::notice`].
+    /// The sentences about this node's settings that no operator may overlook.
     #[doc(hidden)]
-    pub fn notices(&self) -> &[&'static str] {
-        &self.node().registry().notices
+    pub fn notices(&self) -> Vec<&'static str> {
+        self.shared_settings().notices()
     }
 }

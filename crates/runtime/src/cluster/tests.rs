@@ -79,13 +79,7 @@ pub(super) async fn start_node(
     registry.add_entity::<Tally>();
     let links = in_memory_links(network, &config, quorate_net::impairment::Impairments::none());
     let engines = Engines { storage, empty: None, links, gossip: None, clock, faults: None, boot_id: 1 };
-    Node::start(
-        crate::config::Settings { released: config, added: Default::default() },
-        (Arc::new(registry), Services::default()),
-        engines,
-    )
-    .await
-    .expect("a node starts")
+    Node::start(config, (Arc::new(registry), Services::default()), engines).await.expect("a node starts")
 }
 
 /// Adds `amount` under a key of its own. Retries until the outcome is known.

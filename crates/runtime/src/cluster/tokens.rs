@@ -23,7 +23,7 @@ impl Cluster {
         Ok(view.later.tokens.all())
     }
 
-    /// Changes the tokens. To restore or resume one, all members must have the feature `SuspendedTokens`.
+    /// Changes the tokens.
     #[doc(hidden)]
     pub async fn change_tokens(&self, change: TokenChange, options: AskOptions) -> Result<(), AskError<TokenRefusal>> {
         self.founded().await.map_err(AskError::Unavailable)?;

@@ -56,6 +56,7 @@ pub struct Recorded<E> {
 
 /// The reason why a command got no reply. `R` is the entity's own rejection.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum AskError<R> {
     /// The entity refused; nothing happened.
     #[error("rejected: {0}")]
@@ -94,24 +95,7 @@ impl<R> AskError<R> {
 
     /// True if the command may have taken effect. After every other error, nothing has happened.
     pub fn is_outcome_unknown(&self) -> bool {
-        matches!(self, Self::Unavailable(Unavailable::OutcomeUnknown { .. }))
-    }
-}
-
-impl Unavailable {
-    /// True if the same request may succeed later. False if the request or the program must be corrected first.
-    ///
-    /// After [`Unavailable::OutcomeUnknown`], only a retry with the same idempotency key is safe.
-    pub fn is_retryable(&self) -> bool {
-        !matches!(
-            self,
-            Self::EntityFailed { .. }
-                | Self::UnknownType { .. }
-                | Self::Invalid { .. }
-                | Self::Frozen { .. }
-                | Self::InvalidDecision { .. }
-                | Self::DecisionTooLarge { .. }
-        )
+        matches!(self, Self::Unavailable(why) if why.is_outcome_unknown())
     }
 }
 

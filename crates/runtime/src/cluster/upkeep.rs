@@ -1,10 +1,7 @@
 //! The state of the things that need an operator from time to time: backups, certificates, and restored settings.
 
 use super::Cluster;
-use crate::{
-    catalog::{BackupFailure, CertificateKind, Command, Report, SettingDifference, View},
-    features::Feature,
-};
+use crate::catalog::{BackupFailure, CertificateKind, Command, Report, SettingDifference, View};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use quorate_telemetry::names;
@@ -18,9 +15,9 @@ const ERROR_CHARS_MAX: usize = 500;
 /// The backups, certificates and restored settings of a cluster.
 #[derive(Debug, Clone)]
 pub struct UpkeepStatus {
-    /// `None` during a rolling upgrade, when the cluster has no record of them.
-    pub backups: Option<BackupStatus>,
-    /// The certificates of all members. During a rolling upgrade, only those of this node.
+    /// The outcomes of the backups.
+    pub backups: BackupStatus,
+    /// The certificates of all members.
     pub certificates: Vec<CertificateStatus>,
     /// The pinned settings that differ from those of the restored backup.
     pub unaccepted_settings: Vec<SettingDifference>,
@@ -99,7 +96,7 @@ impl Cluster {
     pub(super) fn report(&self, report: Report) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let node = self.node();
-            if node.view().later.upkeep.is_changed_by(&report) && self.supports(Feature::BackupOutcomes) {
+            if node.view().later.upkeep.is_changed_by(&report) {
                 _ = tokio::time::timeout(CATALOG_WAIT, node.ask_catalog(&Command::Report(report))).await;
             }
         })
@@ -112,7 +109,7 @@ impl Cluster {
         let failure = every.and(upkeep.backup_failure.clone());
         let backups = BackupStatus { every, last_ms: upkeep.last_backup_ms, failure };
         UpkeepStatus {
-            backups: self.supports(Feature::BackupOutcomes).then_some(backups),
+            backups,
             certificates: self.certificates_in(view),
             unaccepted_settings: self.shared_settings().differences_from(&view.later.unaccepted, view),
         }

@@ -1,13 +1,11 @@
 //! The options of a node, without those of the crates above the runtime.
 
-pub(crate) mod added;
 mod extremes;
 mod memory;
 mod rules;
 mod secret;
 pub(crate) mod sections;
 
-pub(crate) use added::AddedKeys;
 pub use memory::MemoryShares;
 pub(crate) use memory::memory_needed;
 pub use quorate_net::Invalid;
@@ -49,11 +47,4 @@ impl Config {
         config.node.seeds = vec![config.node.listen.clone()];
         config
     }
-}
-
-/// All settings of a node. Unlike [`Config`], this type is no API.
-#[derive(Debug, Clone)]
-pub(crate) struct Settings {
-    pub released: Config,
-    pub added: AddedKeys,
 }

@@ -2,13 +2,15 @@
 
 use super::{SECRET_LEN_MIN, Secret};
 use bytesize::ByteSize;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 use std::{
     io,
     net::{IpAddr, SocketAddr},
     path::{Path, PathBuf},
     time::Duration,
 };
+
+pub(crate) const OWNER_PRIORITY_DEFAULT: u32 = 1;
 
 /// `[node]`: settings that differ on every node.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -43,6 +45,10 @@ pub struct Node {
     /// it. A key that you have set to another value than its default keeps that value. See
     /// docs/reference/limits.md#memory.
     pub memory_max: Option<ByteSize>,
+    /// The reachable replica with the highest priority owns its shard. Give a distant node a lower one, such as 0. See
+    /// docs/operate/deployment.md#distant-nodes.
+    #[serde(deserialize_with = "whole_number")]
+    pub owner_priority: u32,
 }
 
 impl Default for Node {
@@ -57,8 +63,13 @@ impl Default for Node {
             seeds: Vec::new(),
             replace: false,
             memory_max: None,
+            owner_priority: OWNER_PRIORITY_DEFAULT,
         }
     }
+}
+
+fn whole_number<'de, D: Deserializer<'de>>(from: D) -> Result<u32, D::Error> {
+    u32::deserialize(from).map_err(|_| D::Error::custom("not a whole number from 0"))
 }
 
 impl Node {
@@ -100,8 +111,8 @@ pub struct Cluster {
     /// member is back. `0s` turns this off.
     #[serde(with = "humantime_serde")]
     pub replace_after: Duration,
-    /// The shared secret with which nodes authenticate each other and encrypt gossip. It has at least 16 characters. A
-    /// secret is required unless `node.listen` is a loopback address.
+    /// The shared secret with which nodes authenticate each other and encrypt their traffic. It has at least 16
+    /// characters. A secret is required unless `node.listen` is a loopback address.
     pub secret: Option<Secret>,
     /// A file that contains the secret. Set either this key or `secret`. White space around the secret is ignored.
     pub secret_file: Option<PathBuf>,

@@ -8,7 +8,7 @@ use super::{
     every_second::{every_second, next_check},
     parts::InCluster,
 };
-use crate::{catalog::Command, features::Feature};
+use crate::catalog::Command;
 use quorate_net::transport::PROTOCOLS;
 use quorate_storage::Storage;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ impl Node {
             } else if stored >= self.transport.protocol() {
                 return;
             }
-            if protocol > stored && protocol >= Feature::StoredProtocol.since() {
+            if protocol > stored {
                 // The view shows whether this has succeeded.
                 _ = member.ask_catalog(&Command::RaiseProtocol { protocol, members }).await;
             }
@@ -76,6 +76,7 @@ mod tests {
         let new = OLDEST + 1;
         assert_eq!(common(&[Some(new), Some(OLDEST), Some(new)], 0), OLDEST);
         assert_eq!(common(&[Some(new), None], 0), OLDEST);
+        assert_eq!(common(&[Some(new), None], OLDEST - 1), OLDEST);
         assert_eq!(common(&[Some(new), None], new), new);
         assert_eq!(common(&[Some(new), Some(new)], 0), new);
     }

@@ -58,6 +58,19 @@ pub(super) struct Stored<'a> {
     pub view: &'a View,
 }
 
+/// The note of the builds after a check, if it differs from the stored one.
+#[must_use]
+pub(super) struct Note(Option<Builds>);
+
+impl Note {
+    /// Call this only when the node goes on: the first write locks older releases out of the directory.
+    pub async fn save(self, storage: &Arc<dyn Storage>) {
+        if let Some(builds) = self.0 {
+            builds.save(storage).await;
+        }
+    }
+}
+
 /// Notes the first build of a new directory.
 pub(super) async fn note_first(storage: &Arc<dyn Storage>, registry: &Registry) {
     let mut builds = Builds::default();
@@ -66,8 +79,8 @@ pub(super) async fn note_first(storage: &Arc<dyn Storage>, registry: &Registry) 
 }
 
 impl Stored<'_> {
-    /// Checks a directory that was used before. The error is for the operator.
-    pub async fn check_restart(&self) -> Result<(), String> {
+    /// Checks a directory that was used before, and writes nothing. The error is for the operator.
+    pub fn check_restart(&self) -> Result<Note, String> {
         let before = Builds::load(&**self.storage);
         let mut builds = before.clone().unwrap_or_default();
         let is_new = |known: &&Arc<dyn EntityType>| !builds.has(&***known);
@@ -85,10 +98,8 @@ impl Stored<'_> {
             builds.of(name).misread.retain(|part| *part == Part::Placement);
         }
         builds.add_misread(found);
-        if before.as_ref() != Some(&builds) {
-            builds.save(self.storage).await;
-        }
-        Ok(())
+        let is_changed = before.as_ref() != Some(&builds);
+        Ok(Note(is_changed.then_some(builds)))
     }
 
     /// Checks the replicas that a new member has got. The latest changes show the placement of the other members.

@@ -30,6 +30,7 @@ const KEYS_MAX: usize = 64;
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(tag = "fault", rename_all = "kebab-case")]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
 pub enum FaultKind {
     /// Every sync takes longer by this time.
     SlowDisk {
@@ -166,6 +167,7 @@ pub struct FaultStatus {
 
 /// The reason why a fault was not injected or ended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum FaultError {
     /// The node was started without `--allow-faults`.
     #[error("this node was not started with --allow-faults")]

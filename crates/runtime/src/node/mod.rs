@@ -65,7 +65,7 @@ use crate::{
         load_instance,
     },
     clock::{Clock, ClusterClock},
-    config::{Config, Settings},
+    config::Config,
     owner::{FINISH_MAX, Services, ShardHost, Threads, jobs::queues::Queues},
     replica::Registry,
     replication::{Group, PeerClient, heartbeats, quiet::Quiet},
@@ -116,7 +116,7 @@ pub(super) struct Engines {
 }
 
 pub struct Node {
-    pub(crate) settings: Arc<Settings>,
+    pub(crate) config: Arc<Config>,
     registry: Arc<Registry>,
     pub(super) clock: ClusterClock,
     /// The last comparison of the members' clocks.
@@ -178,17 +178,20 @@ pub struct Node {
 
 impl Node {
     pub(crate) fn start(
-        settings: Settings,
+        config: Config,
         (registry, services): (Arc<Registry>, Services),
         engines: Engines,
     ) -> BoxFuture<'static, Result<Arc<Self>, String>> {
         Box::pin(async move {
-            let config = &settings.released;
+            let config = &Arc::new(config);
             let Engines { storage, empty, links, gossip, clock, faults, boot_id } = engines;
+            let is_of_old_release = storage.format().is_some_and(|format| format < common_protocol::OLDEST);
             let identity = Identity::load(&*storage).map_err(|e| e.to_string())?;
             check_name(config, identity.as_ref())?;
+            let mut note = None;
             if let Some(Identity { node, view, .. }) = &identity {
-                deploy::Stored { storage: &storage, registry: &registry, node: *node, view }.check_restart().await?;
+                note =
+                    Some(deploy::Stored { storage: &storage, registry: &registry, node: *node, view }.check_restart()?);
             }
             let handler = Arc::new(PeerRequestHandler::default());
             let transport = links(handler.clone()).await?;
@@ -206,14 +209,17 @@ impl Node {
             let storage = directory.clone().map_or(storage, |closable| closable as Arc<dyn Storage>);
             common_protocol::raise_format(&storage, common_protocol::OLDEST).await?;
             let instance = load_instance(&storage).await.map_err(|e| e.to_string())?;
-            if used.is_none() {
-                deploy::note_first(&storage, &registry).await;
+            match note {
+                Some(note) if used.is_some() => note.save(&storage).await,
+                _ => deploy::note_first(&storage, &registry).await,
             }
             settings::share(&registry.settings, config);
-            registry.notices.iter().for_each(|notice| tracing::warn!("{notice}"));
+            if is_of_old_release && let Some(used) = &used {
+                registry.settings.resume_old_release(&used.identity.view);
+            }
             let queues = Queues::new(registry.clone(), config.shard.tasks_in_flight);
             let node = Arc::new(Self {
-                settings: Arc::new(settings),
+                config: config.clone(),
                 registry,
                 clock: ClusterClock::new(clock),
                 clocks: Arc::default(),
@@ -363,7 +369,7 @@ impl Node {
             router,
             view: self.view.clone(),
             processes: self.processes.clone(),
-            settings: self.settings.clone(),
+            config: self.config.clone(),
         };
         if self.member.set(in_cluster.clone()).is_err() {
             return Err("this node entered a cluster twice".into());
@@ -457,7 +463,7 @@ impl Node {
     }
 
     pub fn config(&self) -> &Config {
-        &self.settings.released
+        &self.config
     }
 
     pub fn faults(&self) -> Option<&FaultSwitch> {

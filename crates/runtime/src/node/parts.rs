@@ -3,7 +3,7 @@
 use super::{peer_requests::decode_view, processes::Processes};
 use crate::{
     catalog::{CATALOG_ID, Catalog, Command, Member, View},
-    config::Settings,
+    config::Config,
     replication::PeerClient,
     request::{CausalChain, Cause, CommandReply, CommandRequest, Consistency, Query, QueryReply, QueryRequest},
     routing::Router,
@@ -25,7 +25,7 @@ pub struct InCluster {
     pub router: Router,
     pub view: KnownView,
     pub processes: Processes,
-    pub(super) settings: Arc<Settings>,
+    pub(super) config: Arc<Config>,
 }
 
 /// The latest state of the catalog that this node knows.
@@ -35,7 +35,7 @@ pub struct KnownView(Arc<RwLock<Option<View>>>);
 impl InCluster {
     /// Time limit for requests to the catalog.
     pub fn command_timeout(&self) -> Duration {
-        self.settings.released.shard.command_timeout
+        self.config.shard.command_timeout
     }
 
     pub fn links(&self) -> LinkView {

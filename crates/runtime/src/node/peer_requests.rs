@@ -47,8 +47,7 @@ impl PeerRequestHandler {
                 if let Some((group, body)) = parse_transfer(&body) {
                     let replica = replica(group)?;
                     let turn = self.snapshots.clone();
-                    let protocol = member.peers.version(from);
-                    return Ok(Box::pin(async move { turn.answer(&replica, body, protocol, || router.hosts()).await }));
+                    return Ok(Box::pin(async move { turn.answer(&replica, body, || router.hosts()).await }));
                 }
                 let (group, kind, body) = parse_raft(body)?;
                 let replica = replica(group)?;
@@ -344,13 +343,7 @@ mod tests {
             let engines =
                 Engines { storage: storage.clone(), empty: None, links, gossip: None, clock, faults: None, boot_id: 1 };
             nodes.push(
-                Node::start(
-                    crate::config::Settings { released: config, added: Default::default() },
-                    (registry.clone(), Services::default()),
-                    engines,
-                )
-                .await
-                .expect("a node starts"),
+                Node::start(config, (registry.clone(), Services::default()), engines).await.expect("a node starts"),
             );
         }
         (Cluster::of(nodes), told.subscribe())

@@ -5,7 +5,7 @@ use super::{
     every_second::{every_second, next_check},
     parts::InCluster,
 };
-use crate::{config::AddedKeys, replication::Service};
+use crate::{config::sections::OWNER_PRIORITY_DEFAULT, replication::Service};
 use bytes::{Buf, Bytes};
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -33,15 +33,14 @@ impl InCluster {
     /// The last known priority of a member as an owner.
     pub(super) fn priority_of(&self, member: NodeId) -> Option<u32> {
         if member == self.node {
-            return Some(self.settings.added.node.owner_priority);
+            return Some(self.config.node.owner_priority);
         }
         self.processes.0.lock().get(&member).map(|process| process.owner_priority)
     }
 
     /// Puts the highest priority first. Members with the same one keep their order.
     pub(super) fn sort_by_priority(&self, members: &mut [NodeId]) {
-        let default = AddedKeys::default().node.owner_priority;
-        members.sort_by_cached_key(|member| Reverse(self.priority_of(*member).unwrap_or(default)));
+        members.sort_by_cached_key(|member| Reverse(self.priority_of(*member).unwrap_or(OWNER_PRIORITY_DEFAULT)));
     }
 }
 
@@ -49,7 +48,7 @@ impl Node {
     /// Answers a peer's question.
     pub(super) fn describe_process(&self, question: &[u8]) -> Bytes {
         if question == PRIORITY_QUESTION {
-            return Bytes::copy_from_slice(&self.settings.added.node.owner_priority.to_be_bytes());
+            return Bytes::copy_from_slice(&self.config.node.owner_priority.to_be_bytes());
         }
         self.registry.app_version().unwrap_or_default().to_owned().into()
     }
@@ -70,7 +69,7 @@ impl Node {
             return Some(Process {
                 boot_id: self.boot_id(),
                 version: self.registry.app_version().map(str::to_owned),
-                owner_priority: self.settings.added.node.owner_priority,
+                owner_priority: self.config.node.owner_priority,
             });
         }
         let running = self.links().get(&member).filter(|link| link.up).map(|link| link.boot_id);

@@ -41,7 +41,11 @@ impl Node {
         let mut tick = every_second();
         let mut links = member.watch_links();
         let mut reported = Differences::default();
+        let mut logged = Vec::new();
         loop {
+            let notices = settings.notices();
+            notices.iter().filter(|notice| !logged.contains(*notice)).for_each(|notice| tracing::warn!("{notice}"));
+            logged = notices;
             if settings.wants_restore_check()
                 && let Some(view) = member.read_catalog(Consistency::Linearizable).await
             {
@@ -60,6 +64,15 @@ impl Node {
                     }
                 }
                 continue;
+            }
+            // A default that is chosen on an old view could outvote the cluster's value.
+            if settings.inherits() && !settings.agreements().has(member.node, &settings.declaration()) {
+                let Some(view) = member.read_catalog(Consistency::Linearizable).await else {
+                    sleep(RETRY_PAUSE).await;
+                    continue;
+                };
+                self.tokens.update(&view);
+                settings.compare_with(&view);
             }
             let declaration = settings.declaration();
             let is_declared = settings.agreements().has(member.node, &declaration);

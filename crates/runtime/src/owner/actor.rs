@@ -223,7 +223,7 @@ impl EntityActor {
             && self.session.group_id.layout().is_some()
             && let Some(key) = self.session.machine.registry().settings.difference(&[RETENTION_KEY])
         {
-            return Err(Unavailable::setting_differs(key));
+            return Err(Unavailable::SettingDiffers { key: key.to_string() });
         }
         if self.has_unknown_event {
             return Err(Unavailable::owner_too_old(&self.key, "it cannot read one of the entity's events"));

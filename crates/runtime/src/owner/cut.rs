@@ -223,7 +223,7 @@ impl ShardHost {
         let answer = match ask {
             CutAsk::Probe | CutAsk::Hold if self.machine().is_restoring() => CutAnswer::Restoring,
             CutAsk::Probe | CutAsk::Hold if self.is_serving() && !self.machine().may_send() => {
-                return Answer::Unavailable(Unavailable::replicas_differ(self.shard()));
+                return Answer::Unavailable(Unavailable::ReplicasDiffer { shard: self.shard() });
             }
             CutAsk::Read { .. } if !self.machine().may_send() => CutAnswer::Spoiled,
             CutAsk::Probe if self.cuts().pins.lock().len() >= PINS_MAX => CutAnswer::Full,

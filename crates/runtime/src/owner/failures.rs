@@ -21,7 +21,6 @@ pub(super) const KEPT_MS: u64 = 3_600_000;
 pub enum ActorKind {
     Entity,
     Hosted,
-    // Only protocol 6 has it.
     Consumer,
 }
 
@@ -36,7 +35,7 @@ pub enum ActorState {
     Stopped,
 }
 
-/// The part of an [`ActorLine`] that protocol 5 has.
+/// The place and the state of an actor.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[doc(hidden)]
 pub struct ActorStatus {

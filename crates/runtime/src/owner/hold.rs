@@ -101,7 +101,7 @@ impl Session {
         }
         match (self.machine.hold().stage(), &request.cause) {
             (Stage::Complete, _) | (Stage::Begun, Cause::Client | Cause::Timer { .. }) => {
-                Err(CommandReply::Unavailable(Unavailable::held()))
+                Err(CommandReply::Unavailable(Unavailable::Held))
             }
             // TELLS-IN-ORDER: this session has not read the outbox, and is about to end.
             _ if self.is_held => Err(CommandReply::TryAgain),

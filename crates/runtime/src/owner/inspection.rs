@@ -4,7 +4,6 @@
 use super::{
     comparison::{CompareAnswer, CompareAsk, ReplicaStatus},
     cut::{CutAnswer, CutAsk},
-    failures::{ActorQuery, ActorStatus},
     feed::messages::{FeedAnswer, FeedAsk},
     hold::{HoldAnswer, HoldAsk},
     host::ShardHost,
@@ -68,6 +67,7 @@ pub struct TaskStatus {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
 pub enum TaskState {
     /// The requested start time has not come.
     Scheduled,
@@ -173,40 +173,40 @@ pub enum Ask {
         name: String,
         request: Bytes,
     },
-    /// A step of an operator's hold. Needs protocol 3.
+    /// A step of an operator's hold.
     Hold(HoldAsk),
-    /// Chunks of a restore with their numbers, for one log entry. Needs protocol 3.
+    /// Chunks of a restore with their numbers, for one log entry.
     RestoreChunks {
         backup: BackupId,
         chunks: Vec<(u64, Bytes)>,
     },
-    /// A request about the feed of changes. Needs protocol 3.
+    /// A request about the feed of changes.
     Feed(FeedAsk),
-    /// Asks the owner to hand the shard to another replica. Needs protocol 4.
+    /// Asks the owner to hand the shard to another replica.
     HandOver {
         to: NodeId,
     },
-    /// A step of a comparison of the replicas. Needs protocol 4.
+    /// A step of a comparison of the replicas.
     Compare(CompareAsk),
-    /// The status of all replicas on the receiver's node, whatever the group. Needs protocol 4.
+    /// The status of all replicas on the receiver's node, whatever the group.
     Replicas,
-    /// A step of a move to more shards. Needs protocol 4.
+    /// A step of a move to more shards.
     Move(MoveAsk),
-    /// The room on the receiver's node, whatever the group. Needs protocol 4.
+    /// The room on the receiver's node, whatever the group.
     Resources,
-    /// The number below which the shard has settled all its tells. Needs protocol 5.
+    /// The number below which the shard has settled all its tells.
     TellsDoneBelow,
-    /// A request to a hosted actor. Needs protocol 5.
+    /// A request to a hosted actor.
     Actor(ActorAsk),
-    /// The hosted actors, and the entities that have failed. Needs protocol 5.
-    Actors(ActorQuery),
-    /// Like [`Restore::Begin`], for the log item of format 6. Needs protocol 6.
+    /// No node sends this. It keeps the numbers of the later variants.
+    Unused,
+    /// Like [`Restore::Begin`], for the log item of format 6.
     BeginRestore {
         backup: BackupId,
         cluster: ClusterId,
         head: ShardHead,
     },
-    /// Another question about hosted actors. Needs protocol 6.
+    /// Another question about hosted actors.
     Hosted(HostedAsk),
 }
 
@@ -233,7 +233,7 @@ pub enum Answer {
     /// The owner has no such service, or one of another version.
     NoSuchService(String),
     Hold(HoldAnswer),
-    /// Nothing happened. Needs protocol 3.
+    /// Nothing happened, unless [`Unavailable::is_outcome_unknown`] is true.
     Unavailable(Unavailable),
     Feed(FeedAnswer),
     Compare(CompareAnswer),
@@ -241,7 +241,8 @@ pub enum Answer {
     Move(MoveAnswer),
     Resources(Option<Resources>),
     TellsDoneBelow(u64),
-    Actors(Vec<ActorStatus>),
+    /// No node sends this. It keeps the numbers of the later variants.
+    Unused,
     Hosted(HostedAnswer),
 }
 
@@ -266,7 +267,7 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
                 .await
         }
         Ask::TellsDoneBelow => Ok(Answer::TellsDoneBelow(machine.look(|state| state.first_waiting_tell()))),
-        Ask::Actors(query) => Ok(Answer::Actors(session.list_actors(&query))),
+        Ask::Unused => Ok(Answer::Unavailable(Unavailable::Invalid { detail: "an unknown request".into() })),
         // The host handles these.
         Ask::StateHash
         | Ask::Actor(_)
@@ -383,7 +384,7 @@ async fn change(
         return Ok(if same { Answer::Resolved { replayed: true } } else { Answer::IdempotencyKeyReused });
     }
     if session.machine.hold().is_set() {
-        return Ok(Answer::Unavailable(Unavailable::held()));
+        return Ok(Answer::Unavailable(Unavailable::Held));
     }
     let retention = u64::try_from(session.options.idempotency_retention.as_millis()).unwrap_or(u64::MAX);
     let answer = idempotency.map(|given| KeyedAnswer {
@@ -404,7 +405,7 @@ async fn change(
 pub(super) async fn discard_letters(session: &Session, numbers: &[u64]) -> Result<Answer, Error> {
     let _one_at_a_time = session.by_operator.lock().await;
     if session.machine.hold().is_set() {
-        return Ok(Answer::Unavailable(Unavailable::held()));
+        return Ok(Answer::Unavailable(Unavailable::Held));
     }
     let mut items = Vec::with_capacity(numbers.len());
     for &number in numbers {

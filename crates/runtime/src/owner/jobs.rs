@@ -189,8 +189,8 @@ impl Attempts {
             match attempt {
                 Ok(output) => return Ok(output),
                 // The attempt does not count: the hold may have refused the handler's own commands.
-                Err(TaskError::Retry(_)) if self.session.machine.hold().is_set() => {}
-                Err(error @ TaskError::Retry(_)) => {
+                Err(TaskError::Retry(_) | TaskError::RetryAfter { .. }) if self.session.machine.hold().is_set() => {}
+                Err(error @ (TaskError::Retry(_) | TaskError::RetryAfter { .. })) => {
                     self.note_failure(shorten(error.to_string()), Some(error.pause_min_ms())).await;
                 }
                 Err(TaskError::Fatal(error)) => {
@@ -257,8 +257,8 @@ impl Attempts {
                 match supervision::watch("job", &task.task.handler, run).await {
                     Ok(Ok(output)) => return Ok(output),
                     Ok(Err(TaskError::Fatal(error))) => return Err(shorten(error)),
-                    Ok(Err(TaskError::Retry(error))) => {
-                        tracing::debug!(entity = %self.from, error, "a task is asked for again")
+                    Ok(Err(error @ (TaskError::Retry(_) | TaskError::RetryAfter { .. }))) => {
+                        tracing::debug!(entity = %self.from, %error, "a task is asked for again")
                     }
                     Err(_) => tracing::error!(entity = %self.from, "the task fallback has panicked"),
                 }

@@ -17,12 +17,12 @@ const ROWS_MAX: usize = 2048;
 const ROWS_PER_LOOK: usize = 128;
 
 impl ShardHost {
-    /// `lists_version` is the caller's `LIST_QUERY_VERSION`, if the caller has sent it.
+    /// `lists_version` is the caller's `LIST_QUERY_VERSION`.
     pub async fn list(
         &self,
         asked: &ListQuery,
         consistency: Consistency,
-        lists_version: Option<u16>,
+        lists_version: u16,
         confirmation: Option<Confirmation>,
     ) -> ListReply {
         if self.machine().is_restoring() {
@@ -36,10 +36,11 @@ impl ShardHost {
             return ListReply::Unavailable(Unavailable::UnknownType { entity_type });
         };
         // LIST-IS-WHOLE: the rows of another version may lack the list, or have other entities in it.
-        if let Some(theirs) = lists_version.filter(|theirs| *theirs != known.list_query_version()) {
+        if lists_version != known.list_query_version() {
             let (all, own) = (format!("{}/*", known.name()), known.list_query_version());
-            let detail = format!("its lists have version {} and not {}", own.min(theirs), own.max(theirs));
-            return ListReply::Unavailable(match own < theirs {
+            let detail =
+                format!("its lists have version {} and not {}", own.min(lists_version), own.max(lists_version));
+            return ListReply::Unavailable(match own < lists_version {
                 true => Unavailable::owner_too_old(all, detail),
                 false => Unavailable::caller_too_old(all, detail),
             });

@@ -47,17 +47,22 @@ pub fn refusal(reply: &CommandReply) -> Option<(&'static str, String)> {
     let kind = match unavailable {
         Unavailable::UnknownType { .. } => "unknown_type",
         Unavailable::EntityFailed { .. } => "entity_failed",
-        Unavailable::Invalid { .. } => "invalid",
+        Unavailable::Invalid { .. } | Unavailable::UnknownCommand { .. } => "invalid",
         Unavailable::Frozen { .. } => "frozen",
         Unavailable::Stopped { .. } => "stopped",
         Unavailable::InvalidDecision { .. } => "invalid_decision",
         Unavailable::DecisionTooLarge { .. } => "decision_too_large",
-        why if why.is_owner_too_old() => "owner_too_old",
+        Unavailable::TooOld { .. } => "owner_too_old",
         Unavailable::NoQuorum { .. }
         | Unavailable::OutcomeUnknown { .. }
         | Unavailable::Overloaded { .. }
         | Unavailable::Restoring { .. }
         | Unavailable::DiskFull { .. }
+        | Unavailable::Held
+        | Unavailable::SettingDiffers { .. }
+        | Unavailable::ReplicasDiffer { .. }
+        | Unavailable::ActorDown { .. }
+        | Unavailable::ActorFailed { .. }
         | Unavailable::ShuttingDown => return None,
     };
     Some((kind, unavailable.to_string()))
@@ -94,7 +99,8 @@ mod tests {
             Unavailable::ShuttingDown,
             Unavailable::Restoring { shard },
             Unavailable::DiskFull { shard },
-            Unavailable::held(),
+            Unavailable::Held,
+            Unavailable::SettingDiffers { key: "x".into() },
         ];
         assert!(passing.into_iter().all(|why| refusal(&CommandReply::Unavailable(why)).is_none()));
         for passing in [CommandReply::Unknown, CommandReply::TryAgain, CommandReply::NotOwner { hint: None }] {

@@ -296,6 +296,7 @@ impl OwnedShard {
 
 /// The reason why there is no kept reply to show.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum KeptReplyError {
     /// The idempotency key was used before with another request.
     #[error("the idempotency key was used before with another request")]

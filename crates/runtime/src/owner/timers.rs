@@ -112,10 +112,12 @@ async fn fire(session: &Arc<Session>, firing: &Firing, at_ms: u64, number: u64, 
             tracing::debug!(%entity, "a timer's command was rejected; the timer is dropped");
             session.submitter.upkeep(&Item::TimerDone { at_ms, number }).await
         }
-        CommandReply::Unavailable(why) if why.is_held() => false,
+        CommandReply::Unavailable(Unavailable::Held) => false,
         // The command had no effect, and other due timers must not wait for it.
         refused if refusal(&refused).is_some() => session.submitter.upkeep(&put_off(refusal(&refused))).await,
-        CommandReply::Unavailable(Unavailable::Overloaded { .. }) => session.submitter.upkeep(&put_off(None)).await,
+        CommandReply::Unavailable(Unavailable::Overloaded { .. } | Unavailable::SettingDiffers { .. }) => {
+            session.submitter.upkeep(&put_off(None)).await
+        }
         other => {
             tracing::debug!(%entity, ?other, "a timer could not be fired yet");
             false

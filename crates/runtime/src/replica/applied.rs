@@ -63,7 +63,7 @@ pub fn checkpointed_index(storage: &Arc<dyn Storage>, group: GroupId) -> Result<
     Ok(meta.and_then(|meta| meta.progress.position).map_or(0, |position| position.index))
 }
 
-/// The `pub` fields are released. Each other part keeps its own fields private.
+/// Each part keeps its own fields private.
 pub struct AppliedState {
     pub overlay: Overlay,
     pub meta: Meta,

@@ -93,32 +93,32 @@ pub enum Item {
         stopped: bool,
         answer: Option<KeyedAnswer>,
     },
-    /// A step of an operator's hold. Needs format 3.
+    /// A step of an operator's hold.
     Hold(HoldStep),
-    /// Sets or trims the feed of changes. Needs format 3.
+    /// Sets or trims the feed of changes.
     Feed(FeedStep),
-    /// Declares or builds indexes. Needs format 3.
+    /// Declares or builds indexes.
     Index(IndexStep),
-    /// A step of a move to more shards. Needs format 4.
+    /// A step of a move to more shards.
     Move(moving::Step),
-    /// The shard `source` has settled all its tells with lower numbers. Needs format 5.
+    /// The shard `source` has settled all its tells with lower numbers.
     TellsDone {
         source: quorate_entity::ShardId,
         below: u64,
     },
-    /// Gives a later time to a timer whose entity cannot take its command now. Needs format 5.
+    /// Gives a later time to a timer whose entity cannot take its command now.
     TimerPostponed {
         at_ms: u64,
         number: u64,
         until_ms: u64,
     },
-    /// Makes the command of a timer a dead letter. Needs format 5.
+    /// Makes the command of a timer a dead letter.
     TimerGivenUp {
         at_ms: u64,
         number: u64,
         error: String,
     },
-    /// Like [`Restore::Begin`], also in a shard with the feed's settings or with cursors. Needs format 6.
+    /// Like [`Restore::Begin`], also in a shard with the feed's settings or with cursors.
     BeginRestore {
         backup: BackupId,
         cluster: quorate_entity::ClusterId,

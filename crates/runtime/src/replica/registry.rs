@@ -13,7 +13,7 @@ use super::{
     task_queue::TaskQueue,
     transfer::backup::{Convert, TypeVersions},
 };
-use crate::request::{Unavailable, is_unknown_command};
+use crate::request::Unavailable;
 use futures::future::BoxFuture;
 use quorate_entity::{
     __private::RowBuffer, Context, Decision, Effect, Entity, EntityKey, Row, ShardId, TaskOutcome, TimedTask,
@@ -239,9 +239,8 @@ impl<E: Entity> EntityType for Typed<E> {
     }
 
     fn decide(&self, state: &State, command: &Versioned, context: &Context<'_>) -> Result<Decided, Unavailable> {
-        let invalid = |error: codec::Error| Unavailable::Invalid { detail: error.to_string() };
-        let command = decode_command::<E>(command).map_err(invalid)?;
-        let state = self.state(state).map_err(invalid)?;
+        let command = decode_command::<E>(command).map_err(|error| Unavailable::undecodable_command(&error))?;
+        let state = self.state(state).map_err(|error| Unavailable::Invalid { detail: error.to_string() })?;
         match E::decide(state, command, context) {
             Decision::Reject(rejection) => {
                 let (rejection, _) = read_back::<E, _>("rejection", &rejection, context.id)?;
@@ -381,6 +380,7 @@ pub struct TaskContext {
 
 /// The reason why an attempt failed, which decides about a retry.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum TaskError {
     /// Another attempt may succeed. The job runs again if its retry policy allows it.
     #[error("{0}")]
@@ -388,22 +388,28 @@ pub enum TaskError {
     /// A retry cannot help, so the task fails permanently.
     #[error("{0}")]
     Fatal(String),
+    /// Like `Retry`, but the next attempt waits at least `seconds`, or longer if the retry policy says so.
+    #[error("{reason}; the next attempt waits at least {seconds} s")]
+    RetryAfter {
+        /// The reason why the attempt failed.
+        reason: String,
+        /// Minimum pause before the next attempt.
+        seconds: u32,
+    },
 }
 
 impl TaskError {
-    /// Separates the reason from the pause. Programs match all variants, so the pause cannot have one of its own.
-    const PAUSE: &'static str = "; the next attempt waits at least ";
-
-    /// A [`TaskError::Retry`] whose next attempt waits at least `seconds`, or longer if the retry policy says so.
+    /// Creates a [`TaskError::RetryAfter`].
     pub fn retry_after(why: impl std::fmt::Display, seconds: u32) -> Self {
-        Self::Retry(format!("{why}{}{seconds} s", Self::PAUSE))
+        Self::RetryAfter { reason: why.to_string(), seconds }
     }
 
-    /// The pause of an error from [`TaskError::retry_after`], in milliseconds. It is 0 for other errors.
+    /// The pause of a [`TaskError::RetryAfter`], in milliseconds. It is 0 for other errors.
     pub fn pause_min_ms(&self) -> u64 {
-        let Self::Retry(text) = self else { return 0 };
-        let seconds = text.rsplit_once(Self::PAUSE).and_then(|(_, end)| end.strip_suffix(" s")?.parse::<u32>().ok());
-        u64::from(seconds.unwrap_or(0)) * 1000
+        match self {
+            Self::RetryAfter { seconds, .. } => u64::from(*seconds) * 1000,
+            Self::Retry(_) | Self::Fatal(_) => 0,
+        }
     }
 }
 
@@ -441,8 +447,6 @@ pub struct Registry {
     pub(crate) settings: crate::catalog::SharedSettings,
     /// The pauses that the app has chosen for the failed commands of entity types.
     pub(crate) backoffs: BTreeMap<&'static str, Backoff>,
-    /// Sentences about the settings, for operators.
-    pub(crate) notices: Vec<&'static str>,
 }
 
 /// Two Rust types have the same entity type name.
@@ -517,20 +521,20 @@ impl Registry {
         }
     }
 
-    /// Turns an owner's refusal into [`Unavailable::owner_too_old`], if this build knows the type or the command that the
+    /// Turns an owner's refusal into [`Unavailable::TooOld`], if this build knows the type or the command that the
     /// owner does not.
     pub fn explain_refusal(&self, key: &EntityKey, command: &Versioned, refusal: Unavailable) -> Unavailable {
-        let Some(known) = self.entity_type(&key.entity_type) else { return refusal };
-        let detail = match &refusal {
-            Unavailable::UnknownType { .. } => refusal.to_string(),
-            Unavailable::Invalid { detail }
-                if is_unknown_command(detail, command.version) && known.check_command(command).is_ok() =>
+        let known = self.entity_type(&key.entity_type);
+        match refusal {
+            Unavailable::UnknownType { .. } if known.is_some() => Unavailable::owner_too_old(key, refusal),
+            Unavailable::UnknownCommand { detail }
+                if known.is_some_and(|known| known.check_command(command).is_ok()) =>
             {
-                detail.clone()
+                Unavailable::owner_too_old(key, detail)
             }
-            _ => return refusal,
-        };
-        Unavailable::owner_too_old(key, detail)
+            Unavailable::UnknownCommand { detail } => Unavailable::Invalid { detail },
+            other => other,
+        }
     }
 
     fn check_command(&self, entity_type: &str, command: &Versioned) -> Result<(), codec::Error> {

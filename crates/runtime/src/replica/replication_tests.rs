@@ -200,7 +200,7 @@ fn entries_become_records_and_come_back() {
 }
 
 #[tokio::test]
-async fn journal_has_compressed_entries_from_format_4_on_and_raft_reads_them_whole() {
+async fn journal_gets_compressed_entries_and_raft_reads_them_and_plain_ones_whole() {
     use crate::replication::types::{Command, Entry, from_record, log_id};
     use openraft::{EntryPayload, RaftLogReader, entry::RaftEntry, storage::RaftLogStorageExt};
     let dir = tempfile::tempdir().unwrap();
@@ -208,10 +208,11 @@ async fn journal_has_compressed_entries_from_format_4_on_and_raft_reads_them_who
     let command = Command(vec![crate::replication::COMMAND_TAG; 5000].into());
     let entries =
         [0, 1].map(|index| Entry::new(log_id(Position { term: 1, index }), EntryPayload::Normal(command.clone())));
-    for (format, entry) in [3, 4].into_iter().zip(entries.clone()) {
-        storage.raise_format(format).unwrap();
-        parts(storage.clone()).0.blocking_append([entry]).await.unwrap();
-    }
+    // The formats before 4 have large entries without compression.
+    let plain = storage::EntryRecord { index: 0, term: 1, payload: command.0.clone() };
+    let append = storage::Write::Append { group: GroupId(3), entries: vec![plain] };
+    (&*storage as &dyn Storage).write(append).await.unwrap();
+    parts(storage.clone()).0.blocking_append([entries[1].clone()]).await.unwrap();
     assert_eq!(parts(storage.clone()).0.try_get_log_entries(..).await.unwrap(), entries);
 
     let [plain, mut compressed] = storage.entries(GroupId(3), 0..2).unwrap().try_into().unwrap();

@@ -17,7 +17,7 @@ use openraft::{
 use parking_lot::Mutex;
 use quorate_entity::{__private::invariant, GroupId};
 use quorate_storage as storage;
-use quorate_storage::{__private::lz4, Storage, Write};
+use quorate_storage::{Storage, Write};
 use std::{
     collections::BTreeMap,
     fmt::Debug,
@@ -252,9 +252,7 @@ impl RaftLogStorage<Types> for LogStore {
             self.0.last_appended.send_replace(log.last);
             log.epoch
         };
-        if self.0.storage.format().is_none_or(|format| format >= lz4::FORMAT) {
-            records.iter_mut().for_each(compress);
-        }
+        records.iter_mut().for_each(compress);
         invariant!(
             records.is_sorted_by(|one, next| one.index + 1 == next.index && one.term <= next.term),
             "APPLY-IS-CONSECUTIVE: the log gets entries out of order"

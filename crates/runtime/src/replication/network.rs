@@ -70,9 +70,9 @@ pub enum Service {
     Time = 7,
     /// A batch of tells.
     Tells = 8,
-    /// The version of the app that the node runs. Since protocol 3. With a body, its owner priority, since protocol 5.
+    /// The version of the app that the node runs. With a body, its owner priority.
     AppVersion = 9,
-    /// One heartbeat for many resting groups. Since protocol 3.
+    /// One heartbeat for many resting groups.
     Heartbeats = 10,
 }
 

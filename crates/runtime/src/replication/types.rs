@@ -132,7 +132,7 @@ pub(crate) fn to_record(entry: &Entry) -> io::Result<EntryRecord> {
     Ok(EntryRecord { index: at.index, term: at.term, payload })
 }
 
-/// Compresses a record if that saves space. Needs format 4.
+/// Compresses a record if that saves space.
 pub(super) fn compress(record: &mut EntryRecord) {
     let tagged = |frame: &[u8]| Bytes::from([&[COMPRESSED_TAG], frame].concat());
     if let Some(payload) = lz4::compress(&record.payload, tagged) {

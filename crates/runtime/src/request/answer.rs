@@ -1,6 +1,7 @@
 //! The options of a request, and the reasons why there may be no answer.
 
 use quorate_entity::ShardId;
+use quorate_telemetry::__private::program;
 use serde::{Deserialize, Serialize};
 
 /// The required freshness of a read.
@@ -30,8 +31,8 @@ pub struct Idempotency {
 }
 
 /// The reason why the runtime could not answer.
-// Programs match it without a `_` arm, so it gets no further variant: see `refusals.rs`.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum Unavailable {
     /// No majority of the shard's replicas can be reached; nothing happened.
     #[error("shard {shard} has no quorum or no owner")]
@@ -40,17 +41,13 @@ pub enum Unavailable {
         shard: ShardId,
     },
     /// The command was sent, but not answered in time: it may have taken effect. A retry with the same key is safe.
-    #[error(
-        "the outcome is unknown: shard {shard} has not replied in time, or a hosted actor has failed on the request"
-    )]
+    #[error("the outcome is unknown: no reply has come from shard {shard} in time")]
     OutcomeUnknown {
         /// The shard that the command was sent to.
         shard: ShardId,
     },
     /// A limit was reached; nothing happened. Try again later.
-    ///
-    /// Two other reasons to wait have this variant: [`Unavailable::is_owner_too_old`] and [`Unavailable::is_held`].
-    #[error("{}", super::refusals::describe_overload(.limit))]
+    #[error("overloaded: {limit} is at its limit")]
     Overloaded {
         /// The configuration key of the limit, or a description of it.
         limit: String,
@@ -120,6 +117,50 @@ pub enum Unavailable {
         /// The shard that the request was for.
         shard: ShardId,
     },
+    /// A hosted actor has panicked or returned an error after it had begun the request, which may have taken effect.
+    #[error("the outcome is unknown: the actor {key} has failed: {cause}")]
+    ActorFailed {
+        /// The actor's type and id.
+        key: String,
+        /// The message of the panic, or the error.
+        cause: String,
+    },
+    /// An operator has held the cluster; nothing happened. The request succeeds when the hold has ended.
+    #[error("an operator has held the cluster")]
+    Held,
+    /// A node's build does not know the entity's type, the command, one of the entity's events, the version of a list,
+    /// or a hosted actor; nothing happened. The request succeeds when that node is upgraded.
+    #[error("{} runs a build that is too old for {detail}", if *.is_owner { "the owner" } else { "the node that was asked" })]
+    TooOld {
+        /// True if the outdated node is the shard's owner, and false if it is the caller's node.
+        is_owner: bool,
+        /// The entity or actor, and the thing that the node does not know.
+        detail: String,
+    },
+    /// A hosted actor cannot start, or has not started in time; nothing happened.
+    #[error("no instance runs of the actor {key}: {cause}")]
+    ActorDown {
+        /// The actor's type and id.
+        key: String,
+        /// The reason, such as the error of its last start.
+        cause: String,
+    },
+    /// A node differs from its cluster in a setting on which the request depends; nothing happened.
+    #[error("a node differs from its cluster in the setting `{key}`; `{} status` names the node", program::name())]
+    SettingDiffers {
+        /// The configuration key of the setting.
+        key: String,
+    },
+    /// A shard's replicas differ, and no majority agrees; nothing happened. An operator must choose between them.
+    #[error("replicas differ, and no majority agrees in shard {shard}; `{} status` names them", program::name())]
+    ReplicasDiffer {
+        /// The shard whose replicas differ.
+        shard: ShardId,
+    },
+    /// The owner cannot decode the command. The caller's node turns this into `TooOld` or `Invalid`.
+    #[doc(hidden)]
+    #[error("invalid: {detail}")]
+    UnknownCommand { detail: String },
 }
 
 /// Proof of an acknowledged write. Written `3-2-1047-9c0b7e11`, see [`InvalidReceipt`](crate::cluster::InvalidReceipt).

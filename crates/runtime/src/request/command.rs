@@ -129,7 +129,7 @@ pub enum QueryReply {
         hint: Option<NodeId>,
     },
     Unavailable(Unavailable),
-    /// The entity was deleted during a wait. Needs protocol 5.
+    /// The entity was deleted during a wait.
     Erased,
 }
 

@@ -7,6 +7,7 @@ mod refusals;
 pub mod settle;
 pub mod short_list;
 mod tell_batch;
+mod wire_form;
 
 pub use answer::{Consistency, Idempotency, Receipt, Unavailable};
 pub use causal_chain::CausalChain;
@@ -14,5 +15,4 @@ pub use command::{
     Cause, CommandReply, CommandRequest, HISTORY_BYTES_MAX, HISTORY_CUT_BYTES_MIN, HISTORY_EVENTS_MAX, Query,
     QueryReply, QueryRequest, StoredEvent, StoredState,
 };
-pub use refusals::is_unknown_command;
 pub use tell_batch::{BatchLane, Tell, TellBatch, Tells};

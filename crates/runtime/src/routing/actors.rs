@@ -3,6 +3,7 @@
 use super::router::{Router, Target, pause};
 use crate::{
     clock::deadline_after,
+    features::Feature,
     owner::{
         Answer, Ask, ShardRequest,
         hosted::{ActorAsk, Awaited, HostedAnswer, HostedAsk, stopping_actors},
@@ -45,11 +46,11 @@ impl Router {
         }
     }
 
-    /// This node, and the linked ones that know [`HostedAsk`].
+    /// This node, and the linked ones.
     pub(super) fn hosting_nodes(&self) -> Vec<NodeId> {
         let links = self.peers().transport.links();
         let links = links.borrow();
-        let linked = links.iter().filter(|(_, link)| link.up && link.version >= HostedAsk::SINCE);
+        let linked = links.iter().filter(|(_, link)| link.up);
         linked.map(|(node, _)| *node).chain([self.me()]).collect()
     }
 
@@ -59,8 +60,9 @@ impl Router {
         Some(Answer::Hosted(HostedAnswer::Stopping(stopping_actors(self.hosted(), request.group.shard(), shards))))
     }
 
-    /// True if the peer is known to speak a protocol without this question.
-    pub(super) fn is_too_old_for(&self, node: NodeId, ask: &Ask) -> bool {
-        matches!(ask, Ask::Hosted(_)) && (1..HostedAsk::SINCE).contains(&self.peers().version(node))
+    /// Replaces the failure of an actor by an unknown outcome, for a peer that cannot read it.
+    pub(super) fn readable_by(&self, peer: NodeId, answer: Answer) -> Answer {
+        let is_failure = matches!(answer, Answer::Unavailable(Unavailable::ActorFailed { .. }));
+        if is_failure && self.peers().version(peer) < Feature::ActorFailed.since() { Answer::Unknown } else { answer }
     }
 }

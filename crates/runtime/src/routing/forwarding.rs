@@ -1,4 +1,4 @@
-//! Adds what the forwarding node knows to a request for an owner. A peer of the last release gets the request alone.
+//! Adds what the forwarding node knows to a request for an owner.
 //!
 //! A command gets the time for which its caller waits, so that the owner does not begin one whose caller has left. A read
 //! gets the confirmation of this node's replica, which can save the owner a round trip.
@@ -13,9 +13,6 @@ use serde::{Serialize, de::DeserializeOwned};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The first protocol version in which a suffix follows a request.
-const SINCE: u16 = 6;
-
 impl Router {
     /// Like [`Router::send`], with the time that is left.
     pub(super) async fn send_with_deadline<A: Serialize, R: DeserializeOwned>(
@@ -27,16 +24,12 @@ impl Router {
     ) -> Result<R, SendFailure> {
         // Rounded up, so that the owner never gives up before the caller.
         let left_ms = millis(deadline.saturating_duration_since(Instant::now())).saturating_add(1);
-        self.send(node, service, &self.suffixed(node, request, Some(left_ms)), deadline).await
+        self.send(node, service, &Suffixed { request, suffix: Some(left_ms) }, deadline).await
     }
 
-    /// A read of `group` for `node`, with the confirmation of this node's replica if there is one.
-    pub(super) fn confirmed<A>(&self, node: NodeId, group: GroupId, request: A) -> Suffixed<A, Confirmation> {
-        self.suffixed(node, request, self.host(group).map(|host| host.group().confirmation()))
-    }
-
-    fn suffixed<A, S>(&self, node: NodeId, request: A, suffix: Option<S>) -> Suffixed<A, S> {
-        Suffixed { request, suffix: suffix.filter(|_| self.peers().version(node) >= SINCE) }
+    /// A read of `group`, with the confirmation of this node's replica if there is one.
+    pub(super) fn confirmed<A>(&self, group: GroupId, request: A) -> Suffixed<A, Confirmation> {
+        Suffixed { request, suffix: self.host(group).map(|host| host.group().confirmation()) }
     }
 }
 
@@ -47,7 +40,7 @@ pub(super) struct Suffixed<A, S> {
     suffix: Option<S>,
 }
 
-/// Decodes a request, and its suffix if it has one.
+/// Decodes a request, and its suffix if it has one. Release 0.1.5 also leaves it out while a link's version is unknown.
 pub(super) fn decode<A: DeserializeOwned, S: DeserializeOwned>(body: &[u8]) -> Result<(A, Option<S>), codec::Error> {
     wire::decode("request", body).or_else(|_| Ok((wire::decode("request", body)?, None)))
 }

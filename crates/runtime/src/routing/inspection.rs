@@ -140,9 +140,6 @@ impl Router {
                 let answer = tokio::time::timeout_at(deadline, host.ask(request.ask.clone())).await;
                 answer.unwrap_or(Answer::Unknown)
             }
-            Target::Node(node) if self.is_too_old_for(node, &request.ask) => {
-                Answer::Unavailable(Unavailable::too_old_for_request())
-            }
             Target::Node(node) => match self.send(node, Service::Shard, request, deadline).await {
                 Ok(answer) => answer,
                 Err(SendFailure::NotSent | SendFailure::Overloaded) => Answer::NotOwner { hint: None },
@@ -170,7 +167,7 @@ impl Router {
                 tokio::select! {
                     biased;
                     () = self.peers().link_lost(from), if may_wait => Answer::Unknown,
-                    answer = host.ask(request.ask) => answer,
+                    answer = host.ask(request.ask) => self.readable_by(from, answer),
                 }
             }
             None => Answer::NotOwner { hint: None },

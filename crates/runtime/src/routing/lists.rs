@@ -36,11 +36,11 @@ impl Router {
         match self.reader(request.group, request.consistency, attempt) {
             Target::Nobody => nobody,
             Target::Here(host) => {
-                let answer = host.list(&request.asked, request.consistency, Some(version), None);
+                let answer = host.list(&request.asked, request.consistency, version, None);
                 tokio::time::timeout_at(deadline, answer).await.unwrap_or(nobody)
             }
             Target::Node(node) => {
-                let confirmed = self.confirmed(node, request.group, (request, version));
+                let confirmed = self.confirmed(request.group, (request, version));
                 match self.send(node, Service::List, &confirmed, deadline).await {
                     Ok(reply) => reply,
                     Err(SendFailure::Overloaded) => nobody,
@@ -55,11 +55,8 @@ impl Router {
 
     /// Handles a peer's request. Never forwards it.
     pub async fn handle_list(&self, body: Bytes) -> Result<Bytes, String> {
-        let (request, version, confirmation) = match forwarding::decode::<(ListRequest, u16), _>(&body) {
-            Ok(((request, version), confirmation)) => (request, Some(version), confirmation),
-            // A caller of protocol 5 leaves the version out if its link has only just opened.
-            Err(_) => (wire::decode("request", &body).map_err(|e| e.to_string())?, None, None),
-        };
+        let ((request, version), confirmation) =
+            forwarding::decode::<(ListRequest, u16), _>(&body).map_err(|e| e.to_string())?;
         let reply = match self.host(request.group) {
             Some(host) => host.list(&request.asked, request.consistency, version, confirmation).await,
             None => ListReply::NotOwner { hint: None },

@@ -273,7 +273,7 @@ impl Router {
             let may_repeat = request.idempotency.is_some() || request.cause != Cause::Client;
             let deadline = deadline_after(timeout);
             let (mut attempt, mut unknown) = (0, false);
-            let mut overloaded = None;
+            let mut was_link_full = false;
             loop {
                 // The cluster may have switched to other shards since the last attempt.
                 let group = match self.group_of(&request.key) {
@@ -281,19 +281,17 @@ impl Router {
                     Err(why) => return CommandReply::Unavailable(why),
                 };
                 let reply = match first.take() {
-                    Some(reply) => reply,
+                    Some(reply) => Some(reply),
                     None => self.try_command(group, attempt, &request, self.deadline_at(group, deadline)).await,
                 };
-                match reply {
+                // Only a full link is worth a retry. The caller must know about a full shard.
+                was_link_full |= reply.is_none();
+                match reply.unwrap_or(CommandReply::TryAgain) {
                     CommandReply::NotOwner { hint } => self.learn(group, hint),
                     CommandReply::TryAgain => {}
                     // An earlier attempt with the same key was faster. Its answer is stored by now.
                     CommandReply::Duplicate if request.cause == Cause::Client => unknown = true,
                     CommandReply::Unknown if may_repeat => unknown = true,
-                    // Only a full link is worth a retry. The caller must know about a full shard.
-                    CommandReply::Unavailable(Unavailable::Overloaded { ref limit }) if limit == LINK_WINDOW => {
-                        overloaded = Some(reply);
-                    }
                     // A refusal says that nothing happened, but that is true only of the last attempt.
                     CommandReply::Unavailable(ref why) if unknown && !must_be_reported(why, &request.cause) => {
                         return CommandReply::Unknown;
@@ -306,46 +304,48 @@ impl Router {
                 }
                 attempt += 1;
                 if !pause(attempt, self.deadline_at(group, deadline)).await {
-                    let shard = group.shard();
-                    let no_quorum = CommandReply::Unavailable(Unavailable::NoQuorum { shard });
-                    return if unknown { CommandReply::Unknown } else { overloaded.unwrap_or(no_quorum) };
+                    return if unknown {
+                        CommandReply::Unknown
+                    } else if was_link_full {
+                        CommandReply::Unavailable(Unavailable::Overloaded { limit: "transport.window".into() })
+                    } else {
+                        CommandReply::Unavailable(Unavailable::NoQuorum { shard: group.shard() })
+                    };
                 }
             }
         })
     }
 
+    /// Returns `None` if the link to the owner is full.
     async fn try_command(
         &self,
         group: GroupId,
         attempt: u32,
         request: &CommandRequest,
         deadline: Instant,
-    ) -> CommandReply {
+    ) -> Option<CommandReply> {
         match self.target(group, attempt) {
-            Target::Nobody => CommandReply::NotOwner { hint: None },
+            Target::Nobody => Some(CommandReply::NotOwner { hint: None }),
             Target::Here(host) => {
                 let answer = tokio::time::timeout_at(deadline, host.command(request.clone())).await;
-                answer.unwrap_or(CommandReply::Unknown)
+                Some(answer.unwrap_or(CommandReply::Unknown))
             }
             Target::Node(node) => match self.send_with_deadline(node, Service::Command, request, deadline).await {
-                Ok(reply) => reply,
+                Ok(reply) => Some(reply),
                 Err(failure) => self.command_failed(group, failure),
             },
         }
     }
 
-    pub(super) fn command_failed(&self, group: GroupId, failure: SendFailure) -> CommandReply {
-        match failure {
-            SendFailure::NotSent => {
-                self.0.hints.lock().remove(&group);
-                CommandReply::NotOwner { hint: None }
-            }
-            SendFailure::Overloaded => CommandReply::Unavailable(Unavailable::Overloaded { limit: LINK_WINDOW.into() }),
-            SendFailure::Lost => {
-                self.0.hints.lock().remove(&group);
-                CommandReply::Unknown
-            }
-        }
+    /// Returns `None` if the link is full.
+    pub(super) fn command_failed(&self, group: GroupId, failure: SendFailure) -> Option<CommandReply> {
+        let reply = match failure {
+            SendFailure::Overloaded => return None,
+            SendFailure::NotSent => CommandReply::NotOwner { hint: None },
+            SendFailure::Lost => CommandReply::Unknown,
+        };
+        self.0.hints.lock().remove(&group);
+        Some(reply)
     }
 
     /// Answers a query. Tries as long as [`Router::command`].
@@ -396,7 +396,7 @@ impl Router {
     }
 
     async fn ask(&self, node: NodeId, group: GroupId, request: &QueryRequest, deadline: Instant) -> QueryReply {
-        match self.send(node, Service::Query, &self.confirmed(node, group, request), deadline).await {
+        match self.send(node, Service::Query, &self.confirmed(group, request), deadline).await {
             Ok(reply) => reply,
             Err(_) => {
                 self.0.hints.lock().remove(&group);
@@ -583,10 +583,8 @@ impl OtherShards for Router {
 
 /// True for a refusal that the sender of an effect must see, because it gives the effect up after enough of them.
 fn must_be_reported(refusal: &Unavailable, cause: &Cause) -> bool {
-    *cause != Cause::Client && !matches!(refusal, Unavailable::DiskFull { .. }) && !refusal.is_held()
+    *cause != Cause::Client && !matches!(refusal, Unavailable::DiskFull { .. } | Unavailable::Held)
 }
-
-const LINK_WINDOW: &str = "transport.window";
 
 pub enum SendFailure {
     /// The request certainly did not take effect.

@@ -52,8 +52,10 @@ impl Router {
                     Some(reply.unwrap_or_else(|_| CommandReply::Unknown.into()))
                 }
                 Target::Node(node) => {
-                    let reply = self.send_with_deadline(node, Service::Tells, &(SETTLE, &request), deadline).await;
-                    Some(reply.unwrap_or_else(|failure| self.command_failed(group, failure).into()))
+                    match self.send_with_deadline(node, Service::Tells, &(SETTLE, &request), deadline).await {
+                        Ok(reply) => Some(reply),
+                        Err(failure) => self.command_failed(group, failure).map(SettleReply::from),
+                    }
                 }
                 Target::Nobody => None,
             };

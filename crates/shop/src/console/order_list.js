@@ -1,7 +1,7 @@
 // The list of orders: search, filters and export.
 
 /* global askToExport, attempt, button, call, choice, empty, field, filters, h, itemList, leftToShip, link, money, PAGE */
-/* global pager, statusBadge, statusChoice, table, time, withNames, words */
+/* global pager, sandboxBadge, statusBadge, statusChoice, table, time, withNames, words */
 /* exported findOrders, orderListHead, showOrders */
 
 const ORDER_STATUSES = [
@@ -112,7 +112,7 @@ function orderTable(orders, list) {
     ["Order", (order) => h("a", { href: link(["orders", order.id]), class: "id" }, order.number)],
     ["Customer", (order) => [h("span", { class: "line" }, order.customer_id), order.email && h("small", { class: "line" }, order.email)], "medium"],
     list === "to_ship" ? ["Left to ship", (order) => itemLine(leftToShip(order)), "wide"] : ["Items", orderedItems, "wide"],
-    ["Status", (order) => [statusBadge(order.status), moneyNotes(order).map((note) => [" ", statusBadge(note)])]],
+    ["Status", (order) => [statusBadge(order.status), moneyNotes(order).map((note) => [" ", statusBadge(note)]), sandboxBadge(order)]],
     ["Total", (order) => money(order.total), "number end"],
     list === "unpaid" && ["Due", (order) => order.amount_due && money(order.amount_due), "number labelled"],
     ["Placed", (order) => time(order.created_at), "number end"],

@@ -2,7 +2,7 @@
 
 /* global addressFacts, call, card, disputeText, disputeTone, facts, h, itemList, linesOf, link, money, orderActions, readTimeline */
 /* global attentionText, productNames, reasonText, showTimeline, statusBadge, table, time, trackingButton, undoButton */
-/* global undoPaymentButton, withNames, words */
+/* global sandboxBadge, undoPaymentButton, withNames, words */
 /* exported orderHead, readOrder, showOrder */
 
 async function readOrder(id) {
@@ -19,7 +19,7 @@ function orderHead(order) {
   return {
     above: h("a", { href: link(["orders"]) }, "Orders"),
     title: `${order.number} · ${money(order.total)}`,
-    beside: statusBadge(order.status),
+    beside: [statusBadge(order.status), sandboxBadge(order)],
     below: [h("span", { class: "code" }, order.id), " · ", time(order.created_at)],
     actions: orderActions(order),
   };

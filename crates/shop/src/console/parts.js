@@ -1,7 +1,7 @@
 // Parts that several of the shop's pages use.
 
 /* global ask, badge, choice, count, download, h, words */
-/* exported askToExport, checkbox, itemList, statusBadge, statusChoice */
+/* exported askToExport, checkbox, itemList, sandboxBadge, statusBadge, statusChoice */
 
 const TONES = {
   confirmed: "accent", partially_fulfilled: "accent", authorized: "accent",
@@ -12,6 +12,9 @@ const TONES = {
 
 /** The status of an order, a payment or a refund. */
 const statusBadge = (status) => badge(words(status), TONES[status]);
+
+/** Marks an order or a payment for which no money has moved. */
+const sandboxBadge = ({ sandbox }) => sandbox && [" ", badge("Sandbox", "warn")];
 
 /** Names the first `most` items, and counts the others. */
 function itemList(items, most = Infinity) {

@@ -1,7 +1,7 @@
 // Payments: those of orders and standalone ones, each with its refunds and its dispute.
 
 /* global addPage, badge, call, card, empty, facts, filters, h, link, money, PAGE, pager, statusBadge, statusChoice */
-/* global table, time, words */
+/* global sandboxBadge, table, time, words */
 /* exported disputeText, disputeTone */
 
 const PAYMENT_STATUSES = [
@@ -28,9 +28,9 @@ const orderLink = (id) => h("a", { href: link(["orders", id]), class: "id" }, id
 const disputeText = ({ status, reason, amount }) => [words(status), words(reason), amount && money(amount)].filter(Boolean).join(" · ");
 const disputeTone = ({ status }) => (status === "won" ? "good" : "bad");
 
-function paymentBadges({ status, dispute, refunds }) {
+function paymentBadges({ status, dispute, refunds, sandbox }) {
   const stuck = refunds.findLast((refund) => ["failed", "unknown"].includes(refund.status));
-  return [statusBadge(status), dispute && [" ", badge(`Dispute ${dispute.status}`, disputeTone(dispute))], stuck && [" ", badge(stuck.status === "failed" ? "A refund failed" : "A refund has no answer", "warn")]];
+  return [statusBadge(status), sandboxBadge({ sandbox }), dispute && [" ", badge(`Dispute ${dispute.status}`, disputeTone(dispute))], stuck && [" ", badge(stuck.status === "failed" ? "A refund failed" : "A refund has no answer", "warn")]];
 }
 
 function showPayments({ data, has_more }, query) {

@@ -29,7 +29,7 @@ addPage({
 /** Deliveries that are being retried or were given up. Their entity is `<endpoint>:<type>:<id>`. */
 async function unfinished() {
   const [tasks, letters] = await Promise.all([
-    readList("GET /admin/v1/tasks", {}, { keep: (task) => task.attempts > 0 && isDelivery(task), most: FAILING_MAX }),
+    readList("GET /admin/v1/jobs", {}, { keep: (task) => task.attempts > 0 && isDelivery(task), most: FAILING_MAX }),
     readList("GET /admin/v1/dead-letters", {}, { keep: isDelivery, most: FAILING_MAX }),
   ]);
   return { data: [...letters.data, ...tasks.data], has_more: letters.has_more || tasks.has_more };
@@ -39,7 +39,7 @@ const isDelivery = (work) => work.entity.entity_type === DELIVERY;
 const endpointOf = (work) => work.entity.id.split(":")[0];
 const errorOf = (work) => work.error ?? work.last_error;
 const eventsOf = (endpoint) => endpoint.enabled_events.map((type) => (type === "*" ? "all" : type)).join(", ");
-const endpointBadge = ({ status }) => badge(words(status), status === "enabled" ? "good" : "");
+const endpointBadge = ({ status, suspended }) => (suspended ? badge("Suspended", "warn") : badge(words(status), status === "enabled" ? "good" : ""));
 
 function showEndpoints({ endpoints, work }) {
   if (endpoints.length === 0) return empty("No endpoints yet.", "An endpoint is an address that receives a signed request for every event.");
@@ -59,7 +59,7 @@ function showLog({ endpoint, log, work }, query) {
   const rows = log.data.map((delivery) => ({ ...delivery, work: work.data.find((one) => one.entity.id === delivery.id) }));
   return card("Deliveries", table("Deliveries, the latest first", rows, (row) => row.id, [
     ["Events of", (row) => (row.subject === undefined ? "Test event" : subjectLink(row.subject))],
-    ["Result", resultOf, "wide"],
+    ["Result", (row) => (endpoint.suspended && row.status === "sending" ? badge("Waiting", "warn") : resultOf(row)), "wide"],
     ["Time", (row) => time(row.updated_at, true), "number end"],
     ["Action", (row) => sendAgain(row), "end"],
   ]), pager(["webhooks", endpoint.id], query, log.has_more && olderThan(log.data), ["Latest deliveries", "Older deliveries"]));
@@ -97,7 +97,15 @@ async function send(id, subject) {
   soon(1000);
 }
 
-function endpointActions({ id, url, status }) {
+function resumeButton({ id, url }) {
+  return button("Resume", () => ask({
+    title: "Resume this endpoint?", confirm: "Resume",
+    content: h("p", {}, `${url} gets the events that have waited since the restore, and all later ones. Do not resume it if this cluster is only a copy.`),
+    act: () => change("DELETE /admin/v1/webhook_endpoints/{id}/suspension", { id }),
+  }), { style: "main", label: `Resume ${url}` });
+}
+
+function endpointActions({ id, url, status, suspended }) {
   const isOn = status === "enabled";
   const toggle = () => ask({
     title: isOn ? "Disable this endpoint?" : "Enable this endpoint?", confirm: isOn ? "Disable" : "Enable",
@@ -112,7 +120,8 @@ function endpointActions({ id, url, status }) {
       location.hash = link(["webhooks"]);
     },
   });
-  return [isOn && button("Send test event", () => send(id), { style: "main" }), button(isOn ? "Disable" : "Enable", toggle), button("Delete", remove)];
+  const main = suspended ? resumeButton({ id, url }) : isOn && button("Send test event", () => send(id), { style: "main" });
+  return [main, button(isOn ? "Disable" : "Enable", toggle), button("Delete", remove)];
 }
 
 function askForEndpoint() {
@@ -148,6 +157,7 @@ addConcern({
   load: async () => {
     const [endpoints, work] = await Promise.all([call("GET /v1/webhook_endpoints"), unfinished()]);
     return endpoints.data.flatMap((endpoint) => {
+      if (endpoint.suspended) return [{ key: endpoint.id, what: endpoint.url, why: "A restore has suspended it, and its events wait.", since: null, actions: resumeButton(endpoint) }];
       const failing = work.data.filter((one) => endpointOf(one) === endpoint.id);
       return failing.length === 0 ? [] : [{
         key: endpoint.id, what: [endpoint.url, h("small", {}, count(failing.length, "failing delivery", "failing deliveries"))], why: errorOf(failing[0]),

@@ -3,11 +3,10 @@
 use super::major;
 use crate::{
     Currency, OrderView,
-    order::{Address, FulfillmentStatus, Item, ParcelItem, ReturnView, Status, additions::Additions},
+    order::{Address, FulfillmentStatus, ItemView, ParcelItem, PaymentStatus, ReturnView, Status},
 };
 use quorate_http::table::Columns;
 use serde::Serialize;
-use serde_json::{Value, json};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// One line of an order.
@@ -36,7 +35,7 @@ struct OrderHead {
     number: String,
     created_at: String,
     status: Status,
-    payment_status: Value,
+    payment_status: PaymentStatus,
     fulfillment_status: FulfillmentStatus,
     customer_id: String,
     email: Option<String>,
@@ -51,10 +50,8 @@ impl LineRow {
         let returned = spread(items.iter(), units(&order.returns));
         let mut cancelled = spread(items.iter().rev(), units(&order.cancellations));
         cancelled.reverse();
-        let unstocked = Additions::of_view(&order).terms.unstocked;
-        let names = order.extras.as_ref().map_or(&[][..], |extras| &extras.names);
         let head = Arc::new(OrderHead::of(&order));
-        let row = |(at, item): (usize, &Item)| {
+        let row = |(at, item): (usize, &ItemView)| {
             let unshipped = item.quantity - shipped[at];
             // An order with a reason is being unwound, or has ended without a sale.
             let cancelled = if order.reason.is_some() { unshipped } else { cancelled[at] };
@@ -62,11 +59,11 @@ impl LineRow {
                 order: head.clone(),
                 line: at + 1,
                 sku: item.sku.clone(),
-                name: names.get(at).cloned().flatten(),
+                name: item.name.clone(),
                 quantity: item.quantity,
                 unit_price: item.unit_price,
                 amount: item.unit_price * i64::from(item.quantity),
-                stocked: !unstocked.contains(&at),
+                stocked: item.stocked != Some(false),
                 shipped: shipped[at],
                 returned: returned[at],
                 cancelled,
@@ -84,8 +81,7 @@ impl OrderHead {
             number: order.number.clone(),
             created_at: order.created_at.clone(),
             status: order.status,
-            // The field has no value for `due`.
-            payment_status: json!(order)["payment_status"].take(),
+            payment_status: order.payment_status,
             fulfillment_status: order.fulfillment_status,
             customer_id: order.customer_id.clone(),
             email: order.email.clone(),
@@ -138,12 +134,12 @@ fn units(returns: &[ReturnView]) -> impl Iterator<Item = &ParcelItem> {
 }
 
 /// Divides the units of each SKU among its lines. A line is full before the next one gets any.
-fn spread<'a>(lines: impl Iterator<Item = &'a Item>, units: impl Iterator<Item = &'a ParcelItem>) -> Vec<u32> {
+fn spread<'a>(lines: impl Iterator<Item = &'a ItemView>, units: impl Iterator<Item = &'a ParcelItem>) -> Vec<u32> {
     let mut rest: BTreeMap<&str, u32> = BTreeMap::new();
     for item in units {
         *rest.entry(&item.sku).or_default() += item.quantity;
     }
-    let take = |line: &'a Item| {
+    let take = |line: &'a ItemView| {
         let rest = rest.entry(&line.sku).or_default();
         let taken = line.quantity.min(*rest);
         *rest -= taken;

@@ -57,8 +57,21 @@ pub fn answer(request: &GatewayRequest, attempt: u32) -> SandboxAnswer {
 
 /// True if the sandbox has authorized the payment.
 pub(super) fn has_authorized(request: &GatewayRequest) -> bool {
-    let own = || reference(Operation::Authorize, &key(request.payment_id(), Operation::Authorize, 1));
-    request.authorization.as_ref().is_some_and(|authorization| *authorization == own())
+    request
+        .authorization
+        .as_ref()
+        .is_some_and(|authorization| is_own_authorization(request.payment_id(), authorization))
+}
+
+/// True if this is the reference that the sandbox gives to the authorization of this payment.
+pub(crate) fn is_own_authorization(payment_id: &str, authorization: &str) -> bool {
+    authorization == reference(Operation::Authorize, &key(payment_id, Operation::Authorize, 1))
+}
+
+/// True for the cards and confirmation tokens that the sandbox approves.
+pub(crate) fn approves(payment_method: &str) -> bool {
+    let name = payment_method.strip_prefix("pm_card_").or_else(|| payment_method.strip_prefix("ctoken_"));
+    matches!(name, Some("ok" | "timeout" | "slow" | "flaky" | "3ds"))
 }
 
 /// True if another gateway has authorized the payment, or may have done so.
@@ -83,7 +96,7 @@ fn respond(request: &GatewayRequest) -> GatewayResponse {
     };
     let decline = match &*card_of(request) {
         _ if operation != Operation::Authorize => None,
-        "pm_card_ok" | "pm_card_timeout" | "pm_card_slow" | "pm_card_flaky" | "pm_card_3ds" => None,
+        card if approves(card) => None,
         "pm_card_declined" => Some("card_declined"),
         _ => Some(UNKNOWN_CARD),
     };

@@ -39,7 +39,7 @@ impl Connection {
         let base = options.address().and_then(|url| BaseUrl::parse(url).ok()).ok_or_else(incomplete)?;
         let api_key = options.api_key.clone().ok_or_else(incomplete)?;
         let bearer = bearer(&api_key).ok_or_else(incomplete)?;
-        let client = Client::new(trust, options.connect_timeout);
+        let client = Client::new(trust, options.connect_timeout).with_proxies();
         Ok(Self { base, api_key, bearer, headers, client, request_timeout: options.request_timeout })
     }
 

@@ -18,6 +18,8 @@ use utoipa::ToSchema;
 pub const HANDLER: &str = "payment-gateway";
 
 /// An operation that a payment requests from the gateway.
+///
+/// The enum is exhaustive: a gateway must carry out every operation, so a `_` arm could not be right.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Operation {
@@ -56,6 +58,7 @@ pub struct GatewayRequest {
 /// The gateway's answer to a request: the result of a payment's job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum GatewayResponse {
     /// Done, and only once even if the key is sent again. `reference` is the gateway's id for it.
     Approved {

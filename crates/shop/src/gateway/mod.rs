@@ -11,7 +11,7 @@
 //!   dies between them. If none of them got an answer, the payment queries the gateway later.
 //! - [`Sandbox`] runs the pure [`crate::gateway::cards`]. [`HttpGateway`] calls a generic gateway, and
 //!   [`StripeGateway`] calls Stripe. [`Options`] selects one of them for a node. An app with its own gateway
-//!   passes it to [`crate::register_with`].
+//!   passes it to [`crate::register`].
 //!
 //! Invariants: ONE-KEY-PER-CHARGE (a request that could move money twice carries [`GatewayRequest::key`], after
 //! [`Progress::shop`] if there is one, and no key made here); NO-SECOND-CHARGE (it is sent again only while the gateway
@@ -34,6 +34,7 @@ pub use http::{Call, HttpGateway, attempt_through};
 pub use options::{Kind, Options};
 pub use progress::Progress;
 pub use sandbox::Sandbox;
+pub use settings::{NO_GATEWAY_NOTICE, SANDBOX_NOTICE};
 pub use stripe::StripeGateway;
 pub use task::handler;
 
@@ -55,8 +56,6 @@ use crate::gateway::messages::{GatewayRequest, GatewayResponse};
 ///         Ok(GatewayResponse::Approved { reference: format!("ref_{}", request.key) })
 ///     }
 /// }
-///
-/// let builder = quorate_shop::register_with(quorate_runtime::Cluster::in_memory(1), ApproveAll);
 /// ```
 pub trait PaymentGateway: Send + Sync + 'static {
     /// Makes attempt number `attempt` (1 for the first) at `request`.
@@ -96,6 +95,7 @@ pub trait PaymentGateway: Send + Sync + 'static {
 
 /// The reason why an attempt has no answer. In both cases, the operation may have taken place.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum Error {
     /// The answer was lost, late or broken, or the gateway was overloaded: retry under the same key.
     #[error("{0}")]

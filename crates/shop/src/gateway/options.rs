@@ -18,8 +18,10 @@ const KEY_LIFETIME_MIN: Duration = Duration::from_secs(120);
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// The gateway that charges cards. `sandbox` is built in, and moves no money. `http` is a generic gateway at
-    /// `base_url`. `stripe` is Stripe: see docs/shop/stripe.md.
+    /// The gateway that charges cards. `none` refuses card payments. `sandbox` is built in, and moves no money. `http`
+    /// is a generic gateway at `base_url`. `stripe` is Stripe: see docs/shop/stripe.md. `auto` keeps the `none` or
+    /// `sandbox` of an existing cluster. In a new cluster, it is `sandbox` if `node.http` is a loopback address, and
+    /// else `none`.
     pub kind: Kind,
     /// The address of the gateway, as `https://host` or `http://host:port`. It may end with a path, to which the node
     /// appends `/v1`. The kind `http` requires it. For `stripe`, the default is `https://api.stripe.com`.
@@ -42,15 +44,21 @@ pub struct Options {
     #[serde(with = "humantime_serde")]
     pub key_lifetime: Duration,
     /// The signing secret of Stripe's webhooks, `whsec_…`. Without it, `POST /v1/gateway/stripe` refuses every event.
+    /// A live key of Stripe requires it.
     pub webhook_secret: Option<Secret>,
 }
 
 /// The implementation of the card gateway.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum Kind {
-    /// The embedded gateway, which moves no money.
+    /// `None` or `Sandbox`, as the cluster has it. A new cluster gets `Sandbox` unless it serves the network.
     #[default]
+    Auto,
+    /// Card payments are refused.
+    None,
+    /// The embedded gateway, which moves no money.
     Sandbox,
     /// A generic gateway at `base_url`.
     Http,
@@ -61,7 +69,7 @@ pub enum Kind {
 impl Default for Options {
     fn default() -> Self {
         Self {
-            kind: Kind::Sandbox,
+            kind: Kind::Auto,
             base_url: None,
             api_key: None,
             connect_timeout: Duration::from_secs(2),
@@ -90,15 +98,15 @@ impl Options {
                     refuse(&["gateway.base_url"], &why, "write it as https://HOST or http://HOST:PORT");
                 }
             }
-            (Kind::Sandbox, Some(_)) => refuse(
+            (Kind::Auto | Kind::None | Kind::Sandbox, Some(_)) => refuse(
                 &["gateway.kind", "gateway.base_url"],
-                "the sandbox has no address, and would charge nobody",
+                "this kind has no address, and would charge nobody",
                 "set `kind` to \"http\" or \"stripe\" to use it, or leave `base_url` out",
             ),
-            (Kind::Sandbox | Kind::Stripe, None) => {}
+            (Kind::Auto | Kind::None | Kind::Sandbox | Kind::Stripe, None) => {}
         }
         match &self.api_key {
-            None if self.kind != Kind::Sandbox => refuse(
+            None if matches!(self.kind, Kind::Http | Kind::Stripe) => refuse(
                 &["gateway.kind", "gateway.api_key"],
                 if self.kind == Kind::Stripe { "Stripe needs a key" } else { "an http gateway needs a key" },
                 "set QUORATE__GATEWAY__API_KEY in the node's environment, or `api_key` in a file that only its user can read",
@@ -142,7 +150,20 @@ impl Options {
                 "give the endpoint's `whsec_…`, without blanks or line breaks, or leave it out",
             );
         }
+        if self.has_live_stripe_key() && self.webhook_secret.is_none() {
+            refuse(
+                &["gateway.api_key", "gateway.webhook_secret"],
+                "a live key of Stripe needs a webhook secret, or the shop never hears of disputes and refunds",
+                "add the endpoint /v1/gateway/stripe in Stripe's Dashboard, and set QUORATE__GATEWAY__WEBHOOK_SECRET to \
+                 its `whsec_…`; see docs/shop/stripe.md",
+            );
+        }
         found
+    }
+
+    /// Stripe's secret keys begin with `sk_live_`, and its restricted ones with `rk_live_`.
+    fn has_live_stripe_key(&self) -> bool {
+        self.kind == Kind::Stripe && self.api_key.as_ref().is_some_and(|key| key.expose().contains("k_live_"))
     }
 
     /// `base_url`, or the default of the kind.
@@ -187,6 +208,16 @@ mod tests {
         assert_eq!(blamed(|o| (o.kind, o.api_key) = (Kind::Stripe, None)), [["gateway.kind", "gateway.api_key"]]);
         assert_eq!(blamed(|o| o.webhook_secret = Some(Secret::new(""))), [["gateway.webhook_secret"]]);
         assert_eq!(blamed(|o| o.key_lifetime = Duration::from_secs(119)), [["gateway.key_lifetime"]]);
+    }
+
+    #[test]
+    fn live_key_of_stripe_needs_a_webhook_secret() {
+        for key in ["sk_live_1", "rk_live_1"] {
+            let mut live = Options { kind: Kind::Stripe, api_key: Some(Secret::new(key)), ..http() };
+            assert_eq!(blamed(|o| *o = live.clone()), [["gateway.api_key", "gateway.webhook_secret"]]);
+            live.webhook_secret = Some(Secret::new("whsec_1"));
+            assert_eq!(live.problems(), []);
+        }
     }
 
     #[test]

@@ -1,12 +1,17 @@
 //! SETTINGS-AGREE: the settings of the gateway that must be equal on all nodes.
 
 use super::{HttpGateway, Options, PaymentGateway, Sandbox, StripeGateway, messages::HANDLER};
-use quorate_runtime::{Builder, config::Secret};
+use quorate_entity::Entity;
+use quorate_http::problem::{Code, Problem};
+use quorate_runtime::{__private::Choice, Builder, Cluster, cluster::Consistency, config::Secret};
+use serde_json::json;
 use std::any::Any;
 
 const KIND: &str = "gateway.kind";
+const NONE: &str = "none";
+const SANDBOX: &str = "sandbox";
 /// All values of [`KIND`]. `own` is a gateway of the program.
-const KINDS: &[&str] = &["sandbox", "http", "stripe", "own"];
+const KINDS: &[&str] = &[NONE, SANDBOX, "http", "stripe", "own"];
 const BASE_URL: &str = "gateway.base_url";
 /// Another key may belong to another account.
 const API_KEY: &str = "gateway.api_key";
@@ -16,21 +21,45 @@ pub const WEBHOOK_SECRET: &str = "gateway.webhook_secret";
 /// The settings on which each call of the gateway depends.
 pub const CALLS: &[&str] = &[KIND, BASE_URL, API_KEY, KEY_LIFETIME];
 
-const SANDBOX_NOTICE: &str = "Payments go to the sandbox, which moves no money. Set `gateway.kind` to charge cards.";
+/// The notice in the status of a node with the sandbox. `quorate bench` reads it, also from nodes of 0.1.5.
+pub const SANDBOX_NOTICE: &str =
+    "Payments go to the sandbox, which moves no money. Set `gateway.kind` to charge cards.";
+/// The notice in the status of a node without a gateway.
+pub const NO_GATEWAY_NOTICE: &str =
+    "No card gateway is chosen, so card payments are refused. Set `gateway.kind` to take them.";
 
-pub fn share_kind(builder: Builder, gateway: &impl PaymentGateway) -> Builder {
+/// The kind `none`.
+pub const NO_GATEWAY: Choice = Choice {
+    value: NONE,
+    inherited: &[],
+    former: SANDBOX,
+    off: NONE,
+    notices: &[(SANDBOX, SANDBOX_NOTICE), (NONE, NO_GATEWAY_NOTICE)],
+};
+
+/// The kind `auto`.
+pub fn default_kind(serves_network: bool) -> Choice {
+    let value = if serves_network { NONE } else { SANDBOX };
+    Choice { value, inherited: &[NONE, SANDBOX], ..NO_GATEWAY }
+}
+
+/// The kind of a gateway that somebody has chosen.
+pub fn kind_of(gateway: &impl PaymentGateway) -> Choice {
     let gateway: &dyn Any = gateway;
-    let is_sandbox = gateway.is::<Sandbox>();
-    let kinds =
-        [(is_sandbox, "sandbox"), (gateway.is::<HttpGateway>(), "http"), (gateway.is::<StripeGateway>(), "stripe")];
-    let kind = kinds.into_iter().find_map(|(is_kind, name)| is_kind.then_some(name)).unwrap_or("own");
+    let kinds = [
+        (gateway.is::<Sandbox>(), SANDBOX),
+        (gateway.is::<HttpGateway>(), "http"),
+        (gateway.is::<StripeGateway>(), "stripe"),
+    ];
+    let value = kinds.into_iter().find_map(|(is_kind, name)| is_kind.then_some(name)).unwrap_or("own");
+    Choice { value, ..NO_GATEWAY }
+}
+
+pub fn share_kind(builder: Builder, kind: Choice) -> Builder {
     builder.extend(move |node| {
-        node.shared_settings().add(KIND, Some(kind));
+        node.shared_settings().add_choice(KIND, kind);
         node.shared_settings().pin(KIND, KINDS, "payments");
         node.shared_settings().guard_jobs(HANDLER, CALLS);
-        if is_sandbox {
-            node.notice(SANDBOX_NOTICE);
-        }
     })
 }
 
@@ -44,4 +73,21 @@ pub fn share_options(builder: Builder, options: &Options) -> Builder {
         settings.add_duration(KEY_LIFETIME, Some(options.key_lifetime));
         settings.add_duration(AUTHORIZATION_VALIDITY, Some(options.authorization_validity));
     })
+}
+
+/// Refuses a new order or payment with a card while the cluster has no gateway.
+pub async fn require_gateway<E: Entity>(cluster: &Cluster, id: &str) -> Result<(), Problem> {
+    let has_none = || cluster.shared_settings().is_off(KIND);
+    if !has_none() {
+        return Ok(());
+    }
+    // A repeated request must get its first answer, because that card may be charged.
+    let found = Box::pin(cluster.entity::<E>(id).state(Consistency::Linearizable)).await?;
+    // A node that has just started may have learned its cluster's value meanwhile.
+    if found.version > 0 || !has_none() {
+        return Ok(());
+    }
+    let detail = "this cluster takes no card payments, because `gateway.kind` is \"none\"; set it on all nodes to \
+                  \"stripe\" or \"http\", or to \"sandbox\" for trials that move no money";
+    Err(Problem::new(Code::Conflict, detail).with("reason", json!("no-gateway")))
 }

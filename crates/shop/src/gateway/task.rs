@@ -20,7 +20,7 @@ use std::sync::Arc;
 /// Events that are read to find out whether an order has waited. Only updates can come before its first wait.
 const ORDER_EVENTS_MAX: usize = 300;
 
-/// Wraps a gateway in a task handler that calls [`PaymentGateway::attempt`]. [`crate::register_with`] also serves
+/// Wraps a gateway in a task handler that calls [`PaymentGateway::attempt`]. [`crate::register`] also serves
 /// gateways that need the [`Progress`] of an operation.
 pub fn handler<G: PaymentGateway>(
     gateway: G,

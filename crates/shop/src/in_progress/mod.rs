@@ -122,7 +122,7 @@ pub struct SagaView {
 
 impl SagaView {
     /// `None` for an order that was never placed.
-    pub fn of_order(id: &str, state: &order::State, version: u64) -> Option<Self> {
+    pub fn of_order(id: &str, state: &order::OrderState, version: u64) -> Option<Self> {
         let details = state.details.as_deref()?;
         let ending = || state.ending.as_ref().map(|ending| ending.reason.detail.clone());
         Some(Self {
@@ -133,7 +133,7 @@ impl SagaView {
             waits_for: steps_of_order(state),
             since: rfc3339(state.updated_at_ms),
             attempts: None,
-            reason: state.attention.clone().or_else(ending),
+            reason: state.attention.as_ref().map(|attention| attention.text.clone()).or_else(ending),
             version,
             created_at: rfc3339(details.created_at_ms),
         })
@@ -175,7 +175,7 @@ impl SagaView {
     }
 }
 
-fn steps_of_order(state: &order::State) -> Vec<Step> {
+fn steps_of_order(state: &order::OrderState) -> Vec<Step> {
     let stock = match state.stock {
         order::StockTrack::Reserving => Some(Step::StockReservation),
         order::StockTrack::Waiting => Some(Step::Supply),

@@ -90,7 +90,7 @@ async fn place_of(api: &Api, id: &str, asked: &Asked) -> Result<Place, Problem> 
     if EntityKey::new("", id).is_err() {
         return Err(nothing());
     }
-    let order = |state: &order::State| state.details.as_ref().map(|details| details.created_at_ms);
+    let order = |state: &order::OrderState| state.details.as_ref().map(|details| details.created_at_ms);
     let payment = |state: &payment::State| state.exists().then_some(state.created_at_ms);
     let reservation = |state: &reservation::State| state.exists().then_some(state.created_at_ms);
     let found = match id.split_once('_') {

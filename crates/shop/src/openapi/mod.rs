@@ -6,18 +6,14 @@ mod schemas;
 mod tests;
 
 pub(crate) use exact::{SagaStatus, delta, metadata, metadata_changes};
-pub use quorate_http::openapi::{
-    __path_docs, __path_docs_file, __path_docs_page, __path_openapi_json, Binary, ClusterEventType,
-    ClusterStreamHeaders, ConsistencyParam, ConsistencyWord, KeyHeader, PageParams, ProblemResponse,
-    StreamedClusterEvent, WEBHOOKS, WriteHeaders, docs, docs_file, docs_page, document, either_way, openapi_json,
-    routes,
-};
+pub(crate) use quorate_http::openapi::{ConsistencyParam, KeyHeader, PageParams, ProblemResponse, WriteHeaders};
 pub use schemas::{
     CreateHeaders, DeliveryFilters, ExportFormat, ExportParams, ImportParams, OrderFilters, PaymentFilters,
     ReservationFilters, SagaFilters, SettleHeaders, StockFilters, StreamHeaders, StreamedEvent,
 };
 
 use crate::{gateway, webhooks as webhook_endpoints};
+use quorate_http::openapi::WEBHOOKS;
 use std::sync::LazyLock;
 use utoipa::{OpenApi, openapi::extensions::Extensions};
 
@@ -49,8 +45,6 @@ pub(crate) fn front() -> utoipa::openapi::OpenApi {
     let mut description = Description::openapi();
     let webhooks = Extensions::from_iter([(WEBHOOKS, webhook_endpoints::events::description())]);
     description.extensions.get_or_insert_default().merge(webhooks);
-    // It takes the place of the schema that the routes derive.
-    description.components.get_or_insert_default().schemas.insert("Order".into(), crate::order::additions::schema());
     description
 }
 

@@ -132,10 +132,12 @@ fn examples_of_reservations_are_bodies_that_the_routes_take() {
 #[test]
 fn examples_of_bodies_are_bodies_that_the_routes_take() {
     use crate::{
-        AdjustStock, CreatePayment, PlaceOrder, PutStock, payment,
+        AdjustStock, CreatePayment, PutStock,
+        order::body::OrderBody,
+        payment,
         webhooks::{CreateEndpoint, RotateSecret, SendEvents, UpdateEndpoint},
     };
-    assert!(example::<PlaceOrder>("PlaceOrder").validate().is_ok());
+    assert!(example::<OrderBody>("PlaceOrder").validate().is_ok());
     assert!(example::<CreatePayment>("CreatePayment").validate(1).is_ok());
     assert!(example::<payment::PartOfPayment>("PartOfPayment").validate().is_ok_and(|amount| amount.is_some()));
     let _: payment::VoidPayment = example("VoidPayment");

@@ -6,10 +6,9 @@
 //! ```
 
 use super::{OrderState, PaymentTrack, Refund, attention::Cause, redaction::REQUESTED};
-use serde::{Deserialize, Serialize};
 
 /// Minor units of the order's currency. None is negative.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Account {
     /// The money that has arrived.
     pub paid: i64,

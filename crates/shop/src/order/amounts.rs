@@ -4,7 +4,7 @@
 //! total = goods + shipping + tax − discounts
 //! ```
 
-use super::{Item, LINES_MAX, Target};
+use super::{Item, LINES_MAX, Target, body::AdjustmentBody};
 use crate::{fields::Checks, money::AMOUNT_MAX};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -26,33 +26,6 @@ pub struct Adjustment {
     pub name: Option<String>,
     /// Minor units of the order's currency. A discount is subtracted from the total.
     pub amount: i64,
-}
-
-/// A line of the total that is not an item. A tax or discount without `sku` and `on` belongs to the whole order.
-// The amount is signed so that a negative one is reported as an error of its field.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-#[schema(as = Adjustment, example = json!({"type": "shipping", "name": "Express", "amount": 490}))]
-pub struct AdjustmentForm {
-    /// Shipping and tax add to the total; a discount reduces it.
-    #[serde(rename = "type")]
-    #[schema(inline)]
-    pub kind: AdjustmentKind,
-    /// As the customer sees it, for example `VAT 19 %`.
-    #[serde(default)]
-    #[schema(max_length = 100, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
-    pub name: Option<String>,
-    /// Minor units of the order's currency. A discount is subtracted from the total.
-    #[schema(minimum = 0, maximum = 999_999_999_999_999_u64)]
-    pub amount: i64,
-    /// The tax or discount belongs to the lines of this SKU, and is refunded with them.
-    #[serde(default)]
-    #[schema(max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
-    pub sku: Option<String>,
-    /// The tax or discount belongs to shipping, and is refunded with it.
-    #[serde(default)]
-    #[schema(inline)]
-    pub on: Option<On>,
 }
 
 /// The part of an order, other than an item, that a tax or discount belongs to.
@@ -107,13 +80,13 @@ pub(super) fn check_count(count: usize, targets: &[Target]) -> Result<(), String
     }
 }
 
-pub(super) fn check(forms: Vec<AdjustmentForm>, checks: &mut Checks) -> (Vec<Adjustment>, Vec<Target>) {
-    let count = forms.len();
-    let line = |(at, form): (usize, AdjustmentForm)| {
-        let amount = checks.range(format!("adjustments[{at}].amount"), form.amount, 0, AMOUNT_MAX);
-        let name = checks.optional_text(format!("adjustments[{at}].name"), form.name, NAME_CHARS_MAX);
-        let sku = form.sku.filter(|sku| !sku.trim().is_empty());
-        let target = match (sku, form.on) {
+pub(super) fn check(bodies: Vec<AdjustmentBody>, checks: &mut Checks) -> (Vec<Adjustment>, Vec<Target>) {
+    let count = bodies.len();
+    let line = |(at, body): (usize, AdjustmentBody)| {
+        let amount = checks.range(format!("adjustments[{at}].amount"), body.amount, 0, AMOUNT_MAX);
+        let name = checks.optional_text(format!("adjustments[{at}].name"), body.name, NAME_CHARS_MAX);
+        let sku = body.sku.filter(|sku| !sku.trim().is_empty());
+        let target = match (sku, body.on) {
             (None, None) => Target::Order,
             (None, Some(On::Shipping)) => Target::Shipping,
             (Some(sku), None) => Target::Sku(checks.sku(format!("adjustments[{at}].sku"), &sku)),
@@ -122,10 +95,10 @@ pub(super) fn check(forms: Vec<AdjustmentForm>, checks: &mut Checks) -> (Vec<Adj
                 Target::Order
             }
         };
-        (Adjustment { kind: form.kind, name, amount }, target)
+        (Adjustment { kind: body.kind, name, amount }, target)
     };
-    let forms = forms.into_iter().take(ADJUSTMENTS_MAX + SKU_ADJUSTMENTS_MAX);
-    let (adjustments, targets): (Vec<_>, Vec<_>) = forms.enumerate().map(line).unzip();
+    let bodies = bodies.into_iter().take(ADJUSTMENTS_MAX + SKU_ADJUSTMENTS_MAX);
+    let (adjustments, targets): (Vec<_>, Vec<_>) = bodies.enumerate().map(line).unzip();
     if let Err(detail) = check_count(count, &targets) {
         checks.wrong("adjustments", detail);
     }

@@ -5,11 +5,11 @@ const LOST: &str = "the dispute is lost, and the bank has taken the money back; 
 pub(crate) const REFUNDED: &str = "the payment was refunded in full at the gateway, but units are left to ship";
 
 /// The latest reason why an order needs attention.
-#[derive(Debug, Clone)]
-pub(crate) struct Attention {
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Attention {
     /// A text for people.
     pub text: String,
-    pub cause: Cause,
+    pub(crate) cause: Cause,
 }
 
 /// The causes that limit the ways out of `needs_attention`.

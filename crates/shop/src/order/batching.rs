@@ -17,11 +17,9 @@ pub(super) fn choose(cluster: &Cluster, command: Command) -> Result<Command, Pro
 }
 
 pub(crate) fn in_way(command: Command, way: Way) -> Command {
-    let place = match way {
-        Way::Chain => return command,
-        Way::UpToFirstWait => Command::PlaceOnTerms,
-        Way::AllLegs => Command::PlaceAllLines,
-    };
+    if way == Way::Chain {
+        return command;
+    }
     let (order, extras, mut terms): (_, _, Box<Terms>) = match command {
         Command::Place(order) => (order, Box::default(), Box::default()),
         Command::PlaceWith(order, extras) => (order, extras, Box::default()),
@@ -29,5 +27,5 @@ pub(crate) fn in_way(command: Command, way: Way) -> Command {
         command => return command,
     };
     terms.is_batched = true;
-    place(order, extras, terms)
+    Command::PlaceAllLines(order, extras, terms)
 }

@@ -6,9 +6,10 @@ use super::{
     terms::Terms,
 };
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 /// All amounts are minor units. The names and the order of the fields are stored.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Books {
     pub terms: Terms,
     /// Number of SKUs without stock. They are the last of the order's `reservations`.
@@ -47,7 +48,15 @@ impl OrderState {
         self.books.as_deref().unwrap_or(&EMPTY)
     }
 
+    /// An order with books has extras with one name for each line, like the state that is read from its bytes.
     pub(super) fn books_mut(&mut self) -> &mut Books {
+        if self.books.is_none() {
+            let lines = self.line_count();
+            let extras = self.extras.get_or_insert_default();
+            if extras.names.len() != lines {
+                Arc::make_mut(extras).names.resize(lines, None);
+            }
+        }
         self.books.get_or_insert_with(|| Box::new(EMPTY.clone()))
     }
 }

@@ -4,8 +4,13 @@
 //! order is then not unwound: it cancels its units as it would some of them, and is `cancelled` because none is left.
 
 use super::{
-    Action, Ending, Fact, OrderState, Reason, Rejection, ReturnKind, Status, StockTrack, conflict::Conflict,
-    fulfill::is_all, input::Cancellation, redaction::REQUESTED, saga::Saga, shipping::return_id,
+    Action, Ending, Fact, OrderState, Reason, Rejection, ReturnKind, Status, StockTrack,
+    conflict::Conflict,
+    fulfill::is_all,
+    input::{Cancellation, OnAttention},
+    redaction::REQUESTED,
+    saga::Saga,
+    shipping::return_id,
 };
 use crate::{Money, stock::Leg};
 
@@ -26,34 +31,42 @@ impl OrderState {
 
 impl Saga<'_> {
     pub(super) fn cancel(&mut self, cancellation: Cancellation) -> Result<(), Rejection> {
-        let Cancellation { items, reason, restock, is_strict, refund } = cancellation;
+        let Cancellation { items, reason, restock, on_attention, refund } = cancellation;
         let before = self.state.goods_status();
-        if is_strict {
-            self.cancel_items(items, reason, restock, refund)?;
-        } else {
-            self.cancel_or_resolve(reason)?;
+        let from = self.state.status;
+        match (on_attention, from) {
+            (OnAttention::Cancel, _) | (_, Status::PartiallyFulfilled) => {
+                self.cancel_items(items, reason, restock, refund)?;
+            }
+            (OnAttention::Refuse, Status::NeedsAttention) => {
+                return Err(Rejection::IllegalTransition { action: Action::Cancel, from, allowed: self.state.next() });
+            }
+            (OnAttention::Resolve, Status::NeedsAttention) => self.resolve_by_cancel(reason)?,
+            _ => {
+                self.may(Action::Cancel)?;
+                self.unwind(reason);
+            }
         }
         self.announce_end_of_shipping(before);
         Ok(())
     }
 
-    /// A cancel that is not strict. On an order that needs attention, it keeps the meanings that releases gave it.
-    fn cancel_or_resolve(&mut self, reason: String) -> Result<(), Rejection> {
-        self.may(Action::Cancel)?;
+    /// Handles [`OnAttention::Resolve`].
+    fn resolve_by_cancel(&mut self, reason: String) -> Result<(), Rejection> {
         let state = &self.state;
         let is_stuck = state.shipping.returns.iter().any(|back| back.refund.is_stuck());
         let is_lost = state.has_lost_dispute() && state.dispute_attention().is_some();
-        match state.status {
-            Status::PartiallyFulfilled => self.cancel_items(Vec::new(), reason, true, None)?,
-            Status::NeedsAttention if state.is_external() => self.cancel_items(Vec::new(), reason, true, None)?,
-            Status::NeedsAttention if state.ending.is_some() => self.emit(Fact::CompensationResumed),
-            Status::NeedsAttention if is_lost || state.is_held_as_refunded() && !is_stuck => self.close(reason)?,
-            Status::NeedsAttention if state.has_lost_dispute() => self.retry_refunds(),
-            Status::NeedsAttention => {
-                self.retry_refunds();
-                self.dispute_changed(None);
-            }
-            _ => self.unwind(reason),
+        if state.is_external() {
+            self.cancel_items(Vec::new(), reason, true, None)?;
+        } else if state.ending.is_some() {
+            self.emit(Fact::CompensationResumed);
+        } else if is_lost || state.is_held_as_refunded() && !is_stuck {
+            self.close(reason)?;
+        } else if state.has_lost_dispute() {
+            self.retry_refunds();
+        } else {
+            self.retry_refunds();
+            self.dispute_changed(None);
         }
         Ok(())
     }

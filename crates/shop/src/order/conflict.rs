@@ -1,4 +1,4 @@
-//! The refusals of an order that [`super::Rejection`] has no variant for. `compat::order` converts them from and to it.
+//! The refusals of an order that [`super::Rejection`] has no variant for. `stored` converts them from and to it.
 
 use quorate_http::problem::{Code, Problem};
 

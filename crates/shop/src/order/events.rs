@@ -1,6 +1,6 @@
 //! The events of an order as clients read them. Each has the type under which webhooks announce it.
 
-use super::{Event as Decided, Fact, State};
+use super::{Event as Decided, Fact, OrderState};
 use crate::{
     Order,
     history::Event,
@@ -18,14 +18,14 @@ const PAGE: usize = 100;
 /// Reads the events of an order from the first one on: the type of an event depends on the state before it.
 pub struct Events {
     order: EntityRef<Order>,
-    state: State,
+    state: OrderState,
     /// The number of the last event that was read.
     read: u64,
 }
 
 impl Events {
     pub fn of(order: EntityRef<Order>) -> Self {
-        Self { order, state: State::default(), read: 0 }
+        Self { order, state: OrderState::default(), read: 0 }
     }
 
     /// The id of the order.

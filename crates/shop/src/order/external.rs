@@ -23,7 +23,7 @@ pub(crate) const CREDITS_MAX: usize = 20;
 pub(super) const OWED: &str = "the customer is owed money; pay it back, and record that with `refunded_outside`";
 
 /// Money that has arrived outside the gateway.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Receipt {
     /// It is 0 if the payment was undone. The receipt keeps its place, so that its id is never used again.
     pub amount: Money,
@@ -32,7 +32,7 @@ pub(crate) struct Receipt {
 }
 
 /// A part of the debt that staff have waived.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Credit {
     pub amount: Money,
     pub reason: Option<String>,

@@ -7,8 +7,7 @@ use serde_json::Value;
 /// The product names, adjustment targets and payer of an order.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Extras {
-    /// The product name of each line of the items. Lines beyond its end have none. In a state or a view,
-    /// an entry after those of the lines is the shop's own.
+    /// The product name of each line of the items. Lines beyond its end have none.
     pub names: Vec<Option<String>>,
     /// What each adjustment belongs to. Adjustments beyond its end belong to the whole order.
     pub targets: Vec<Target>,
@@ -29,7 +28,7 @@ pub enum Target {
 }
 
 impl Extras {
-    /// True if format 2 can store the order.
+    /// True if the order has none of these parts.
     pub fn is_empty(&self) -> bool {
         let is_spread = |target: &Target| *target == Target::Order;
         self.names.iter().all(Option::is_none) && self.targets.iter().all(is_spread) && self.payer.is_empty()

@@ -106,7 +106,7 @@ impl Saga<'_> {
         self.clear_shelves(&return_id(self.context.id, self.state.shipping.returns.len()), &items);
     }
 
-    /// True if a shipment was undone, or unshipped units were written off. Both need format 5.
+    /// True if a shipment was undone, or unshipped units were written off.
     pub(super) fn has_corrected_shelves(&self) -> bool {
         let state = &self.state;
         let mut written_off = state.written_off.iter().filter_map(|at| state.shipping.returns.get(*at));

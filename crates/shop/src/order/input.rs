@@ -1,4 +1,4 @@
-//! The commands of an order in their newest form: one variant for each action. `compat::order` converts each stored
+//! The commands of an order in their newest form: one variant for each action. `stored` converts each stored
 //! [`super::Command`] to it.
 
 use super::{Extras, NewOrder, RefundChange, RefundOutcome, Resolution, ReturnTerms, Reversal, Update, terms::Terms};
@@ -37,10 +37,20 @@ pub(crate) struct Cancellation {
     pub reason: String,
     /// False writes the units off.
     pub restock: bool,
-    /// The request cancels, or is rejected. It never resolves an order that needs attention instead.
-    pub is_strict: bool,
+    pub on_attention: OnAttention,
     /// Replaces the computed refund.
     pub refund: Option<Money>,
+}
+
+/// The meaning of a cancellation for an order that needs attention.
+#[derive(Clone, Copy)]
+pub(crate) enum OnAttention {
+    /// The order rejects it. Only for a whole order.
+    Refuse,
+    /// The order cancels the units, if it has any to cancel.
+    Cancel,
+    /// The order retries, acknowledges or closes instead. Only nodes of 0.1.5 send this, for a whole order.
+    Resolve,
 }
 
 /// A message from a stock, a reservation, the payment or a timer. [`super::Command`] describes the fields.

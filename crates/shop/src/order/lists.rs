@@ -5,7 +5,7 @@
 //! The orders to ship have no list, because every order would pay for its row. They are nearly all of those with one of
 //! the statuses [`TO_SHIP_STATUSES`].
 
-use super::{Action, OrderState, PaymentTrack, ReturnKind, State, Status, StockTrack};
+use super::{Action, OrderState, PaymentTrack, ReturnKind, Status, StockTrack};
 use crate::{
     in_progress::{UNDER_WAY, UNDER_WAY_AS},
     stock::Leg,
@@ -21,20 +21,20 @@ pub const SKU: &str = "sku";
 pub const EMAIL: &str = "email";
 /// Of `key=value`.
 pub const METADATA: &str = "metadata";
-/// The orders whose JSON has the `payment_status` `due`. A query of it needs `Feature::WorkLists`.
+/// The orders whose JSON has the `payment_status` `due`.
 pub const UNPAID: &str = "unpaid";
 
 /// The statuses that an order to ship can have.
 pub const TO_SHIP_STATUSES: [Status; 3] = [Status::Confirmed, Status::PartiallyFulfilled, Status::NeedsAttention];
 
-impl State {
+impl OrderState {
     pub(super) fn write_rows(&self, buffer: &mut RowBuffer) {
         let Some(details) = self.details.as_deref() else { return };
         let order = newest_first(details.created_at_ms);
         buffer.rows.reserve(5 + details.items.len() + details.metadata.len());
         buffer.rows.extend([Row::new(ALL, "", order), Row::new(STATUS, self.status.name(), order)]);
         buffer.add(NUMBER, &details.number, order);
-        if self.later.redacted_at_ms.is_none() {
+        if self.redacted_at_ms.is_none() {
             buffer.add(CUSTOMER, &details.customer_id, order);
         }
         let first_sku = buffer.rows.len();
@@ -54,14 +54,13 @@ impl State {
 
     /// True if the order has units that should leave now.
     pub(crate) fn is_to_ship(&self) -> bool {
-        TO_SHIP_STATUSES.contains(&self.status) && OrderState::of(self).may_leave()
+        TO_SHIP_STATUSES.contains(&self.status) && self.may_leave()
     }
 
     fn is_unpaid(&self) -> bool {
-        // These two conditions spare an order that is paid by card the conversion.
         self.stock == StockTrack::Committed
             && matches!(self.payment, PaymentTrack::Pending | PaymentTrack::Unknown)
-            && OrderState::of(self).account().due > 0
+            && self.due() > 0
     }
 
     /// True if a return is in progress although the status does not show it.
@@ -69,9 +68,7 @@ impl State {
         let pending = self.is_restocking() || self.shipping.is_refunding();
         pending && self.status != Status::NeedsAttention
     }
-}
 
-impl OrderState {
     fn may_leave(&self) -> bool {
         let takes_shipment =
             self.dispute_attention().is_none() && Action::Fulfill.allowed_in().contains(&self.goods_status());

@@ -4,7 +4,7 @@
 //! version when a shape changes (src/tests/fixtures/README.md).
 
 use super::{
-    Action, Contact, Details, Extras, NewOrder, RefundChange, State, Status, resolve::Resolution, terms::Terms,
+    Action, Contact, Details, Extras, NewOrder, OrderState, RefundChange, Status, resolve::Resolution, terms::Terms,
 };
 use crate::{
     Money,
@@ -21,7 +21,8 @@ use utoipa::ToSchema;
 pub enum Command {
     /// From a client: create the order and reserve its stock.
     Place(Box<NewOrder>),
-    /// Cancel the order, or what was not shipped of it. On an order that needs attention: retry what failed.
+    /// From old releases: cancel the order, or what was not shipped of it. An order that needs attention retries,
+    /// acknowledges or closes instead.
     Cancel {
         /// The client's reason for the cancellation.
         reason: String,
@@ -111,7 +112,8 @@ pub enum Command {
     },
     /// From a client: these units will not be shipped.
     CancelItems {
-        /// The units to cancel. An empty list means all that are not shipped.
+        /// The units to cancel. An empty list means all that are not shipped. An order that needs attention rejects it,
+        /// unless its owner runs 0.1.5, which takes it as a strict `CancelWith`.
         items: Vec<Leg>,
         /// The client's reason for the cancellation.
         reason: String,
@@ -145,7 +147,7 @@ pub enum Command {
         /// The new tracking number; `None` removes it.
         tracking: Option<String>,
     },
-    /// Like `PlaceWith`. This command and all later ones need format 5.
+    /// Like `PlaceWith`.
     PlaceOnTerms(Box<NewOrder>, Box<Extras>, Box<Terms>),
     /// From the reservation that the order was to take over.
     ReservationNotHeld {
@@ -154,7 +156,7 @@ pub enum Command {
     },
     /// From the timer: the payment is slow, so the order's units must not stay tentative.
     KeepStock,
-    /// Like `CancelItems` if it is strict, and like `Cancel` otherwise.
+    /// If it is strict, like `CancelItems`, but also for a whole order that needs attention. Otherwise like `Cancel`.
     CancelWith {
         /// The units to cancel. An empty list means all that are not shipped.
         items: Vec<Leg>,
@@ -197,7 +199,7 @@ pub enum Command {
         /// The minor units that the payment has refunded.
         refunded: i64,
     },
-    /// From a client: the customer no longer has to pay this amount. This command and all later ones need format 6.
+    /// From a client: the customer no longer has to pay this amount.
     Credit {
         /// The amount, in the order's currency.
         amount: Money,
@@ -366,7 +368,7 @@ pub enum Fact {
         /// The text that the order shows as `attention`.
         reason: String,
     },
-    /// The compensation continues, because a client cancelled again or the payment has settled.
+    /// The compensation continues, because staff have resolved the order or the payment has settled.
     CompensationResumed,
     /// Stock and money are returned. The order now has the status of its `Ending`.
     Ended,
@@ -473,7 +475,7 @@ pub enum Fact {
         /// The events before this one.
         timeline: Timeline,
         /// The whole state. Must stay the last field.
-        state: Box<State>,
+        state: Box<OrderState>,
     },
     /// The customer has confirmed the payment, and the gateway decides later.
     PaymentProcessing,
@@ -509,7 +511,7 @@ pub enum Fact {
         /// The new tracking number.
         tracking: Option<String>,
     },
-    /// Like `PlacedWith`. This fact and all later ones need format 5.
+    /// Like `PlacedWith`.
     PlacedOnTerms(Arc<Details>, Arc<Extras>, Box<Terms>),
     /// The customer pays outside the gateway, so the stock is committed without a charge.
     PaymentDeferred,
@@ -556,7 +558,7 @@ pub enum Fact {
         /// The money that the customer's bank has taken back.
         amount: Money,
     },
-    /// Staff have lowered the amount due. This fact and all later ones need format 6.
+    /// Staff have lowered the amount due.
     Credited {
         /// The money that the customer no longer has to pay.
         amount: Money,
@@ -618,7 +620,7 @@ pub struct Reason {
 #[serde(rename_all = "snake_case")]
 pub enum Reply {
     /// To commands from clients: the order after the command.
-    Order(Box<State>),
+    Order(Box<OrderState>),
     /// To commands from other entities.
     Ack,
 }

@@ -24,7 +24,6 @@
 //! `returned ≤ fulfilled ≤ ordered`; the refunds that were made never exceed the total.
 
 pub(crate) mod account;
-pub(crate) mod additions;
 mod amounts;
 pub(crate) mod attention;
 mod backorder;
@@ -62,11 +61,8 @@ mod stream;
 pub(crate) mod terms;
 mod view;
 
-pub use crate::compat::{
-    order::{Later, State},
-    orders::{CancelOrder, PlaceItem, PlaceOrder, ReturnOrder},
-};
-pub use amounts::{Adjustment, AdjustmentForm, AdjustmentKind, On};
+pub use amounts::{Adjustment, AdjustmentKind, On};
+pub use attention::Attention;
 pub use contact::{Address, Contact};
 pub(crate) use events::fact_json;
 pub use extras::{Extras, Target};
@@ -75,17 +71,18 @@ pub use messages::{
     Update,
 };
 pub use outside::RefundChange;
-pub use parcel_requests::{CancelForm, FulfillOrder, ParcelLine, ReturnForm};
+pub use parcel_requests::{FulfillOrder, ParcelLine};
 pub use request::{
-    CUSTOMER_ID_CHARS_MAX, Item, ItemForm, LINES_MAX, NewOrder, OrderForm, QUANTITY_MAX, RESERVATION_TTL_MS,
-    RefundOrder, UpdateOrder,
+    CUSTOMER_ID_CHARS_MAX, Item, LINES_MAX, NewOrder, QUANTITY_MAX, RESERVATION_TTL_MS, RefundOrder, UpdateOrder,
 };
 pub use resolve::Resolution;
 pub use shipping::{FULFILLMENTS_MAX, Fulfillment, Line, RETURNS_MAX, Refund, Return, ReturnKind, Shipping};
-pub(crate) use state::OrderState;
-pub use state::{Details, PaymentTrack, Reservation, ReservationStatus, StockTrack};
+pub use state::{Details, OrderState, PaymentTrack, Reservation, ReservationStatus, StockTrack};
 pub use status::{Action, Status};
-pub use view::{FulfillmentStatus, FulfillmentView, OrderView, ParcelItem, RefundView, ReservationView, ReturnView};
+pub use view::{
+    AdjustmentView, CreditView, FulfillmentStatus, FulfillmentView, ItemView, OrderView, ParcelItem, PaymentKind,
+    PaymentStatus, ReceiptView, RefundView, ReservationView, ReturnView,
+};
 
 use quorate_entity::{__private::RowBuffer, Codec, Context, Decision, Entity, Row};
 
@@ -99,12 +96,12 @@ impl Entity for Order {
     const TYPE: &'static str = "order";
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 3;
-    /// Version 3 only adds the list of unpaid orders, which waits for `Feature::WorkLists`.
+    /// Nodes of 0.1.5 send this version with their queries.
     const LIST_QUERY_VERSION: u16 = 2;
     const SKIPS_UNDONE_VERSIONS: bool = true;
     const IS_PREDICTABLE: bool = true;
 
-    type State = State;
+    type State = OrderState;
     type Command = Command;
     type Event = Event;
     type Reply = Reply;
@@ -115,29 +112,27 @@ impl Entity for Order {
         crate::without_prefix(id)
     }
 
-    fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Self> {
-        saga::decide(OrderState::of(state), command.into(), context)
+    fn decide(state: &OrderState, command: Command, context: &Context<'_>) -> Decision<Self> {
+        saga::decide(state.clone(), command.into(), context)
     }
 
-    fn evolve(state: &mut State, event: &Event) {
-        let mut order = OrderState::take_from(state);
-        order.apply(event);
-        order.put_into(state);
+    fn evolve(state: &mut OrderState, event: &Event) {
+        state.apply(event);
     }
 
-    fn is_in_progress(state: &State) -> bool {
+    fn is_in_progress(state: &OrderState) -> bool {
         !view::is_settled(state.status, state.payment)
     }
 
-    fn rows(state: &State) -> Vec<Row> {
+    fn rows(state: &OrderState) -> Vec<Row> {
         RowBuffer::collect(|buffer| state.write_rows(buffer))
     }
 
-    fn write_rows(state: &State, buffer: &mut RowBuffer) {
+    fn write_rows(state: &OrderState, buffer: &mut RowBuffer) {
         state.write_rows(buffer);
     }
 
-    fn check(state: &State) -> Result<(), String> {
+    fn check(state: &OrderState) -> Result<(), String> {
         state.check()
     }
 }

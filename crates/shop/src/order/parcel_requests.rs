@@ -1,8 +1,8 @@
-//! The bodies of `POST /v1/orders/{id}/fulfillments`, `/returns` and `/cancel`.
+//! The bodies of `POST /v1/orders/{id}/fulfillments`, and the lines that returns and cancellations have, too.
 
 use super::{
-    Command, ReturnTerms,
-    request::{LINES_MAX, QUANTITY_MAX, REASON_CHARS_MAX},
+    Command,
+    request::{LINES_MAX, QUANTITY_MAX},
 };
 use crate::{
     fields::{Checks, FieldError},
@@ -39,44 +39,6 @@ pub(crate) struct UpdateFulfillment {
     tracking: Option<String>,
 }
 
-/// Body of `POST /v1/orders/{id}/returns`; it may be empty.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-#[schema(as = ReturnOrder)]
-pub struct ReturnForm {
-    /// The items that came back. If absent, everything that was shipped and has not come back.
-    #[serde(default)]
-    #[schema(min_items = 1, max_items = 1500)]
-    pub items: Option<Vec<ParcelLine>>,
-    /// Why the items came back, as free text.
-    #[serde(default)]
-    #[schema(min_length = 1, max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
-    pub reason: Option<String>,
-    /// `false` leaves the items out of stock, for example because they are broken.
-    #[serde(default)]
-    #[schema(default = true)]
-    pub restock: Option<bool>,
-    /// `true` also refunds what was paid for shipping, with its tax. Shipping is refunded only once.
-    #[serde(default)]
-    #[schema(default = false)]
-    pub refund_shipping: Option<bool>,
-}
-
-/// Body of `POST /v1/orders/{id}/cancel`; it may be empty.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-#[schema(as = CancelOrder)]
-pub struct CancelForm {
-    /// Units of a paid order that will not be shipped. If absent, everything that is not shipped.
-    #[serde(default)]
-    #[schema(min_items = 1, max_items = 1500)]
-    pub items: Option<Vec<ParcelLine>>,
-    /// The reason for the cancellation, as free text. If absent, `requested`.
-    #[serde(default)]
-    #[schema(min_length = 1, max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
-    pub reason: Option<String>,
-}
-
 /// A number of units of one SKU of the order.
 // The number is signed so that a negative one is reported as an error of its field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -108,38 +70,7 @@ impl UpdateFulfillment {
     }
 }
 
-impl ReturnForm {
-    /// Builds the command, or reports all wrong fields at once.
-    pub fn validate(self) -> Result<Command, Vec<FieldError>> {
-        let mut checks = Checks::default();
-        let items = check_items(&mut checks, self.items);
-        let reason = self.reason.inspect(|reason| checks.text("reason", reason, REASON_CHARS_MAX));
-        let terms =
-            ReturnTerms { restock: self.restock != Some(false), refund_shipping: self.refund_shipping == Some(true) };
-        checks.finish(match terms {
-            ReturnTerms::USUAL => Command::Return { items, reason },
-            _ => Command::ReturnWith { items, reason, terms },
-        })
-    }
-}
-
-impl CancelForm {
-    /// Builds the command, or reports all wrong fields at once.
-    pub fn validate(self) -> Result<Command, Vec<FieldError>> {
-        let (items, reason) = self.check()?;
-        Ok(if items.is_empty() { Command::Cancel { reason } } else { Command::CancelItems { items, reason } })
-    }
-
-    /// The items and the reason.
-    pub(super) fn check(self) -> Result<(Vec<Leg>, String), Vec<FieldError>> {
-        let mut checks = Checks::default();
-        let items = check_items(&mut checks, self.items);
-        let reason = self.reason.inspect(|reason| checks.text("reason", reason, REASON_CHARS_MAX));
-        checks.finish((items, reason.unwrap_or_else(|| "requested".to_owned())))
-    }
-}
-
-fn check_items(checks: &mut Checks, items: Option<Vec<ParcelLine>>) -> Vec<Leg> {
+pub(super) fn check_items(checks: &mut Checks, items: Option<Vec<ParcelLine>>) -> Vec<Leg> {
     let Some(items) = items else { return Vec::new() };
     if items.is_empty() || items.len() > LINES_MAX {
         let detail =

@@ -5,8 +5,10 @@
 //! cancelled and refunded.
 
 use super::{
-    Action, Command, Contact, Details, Ending, Event, Extras, Fact, Order, OrderState, Rejection, State, Status,
-    StockTrack, attention::Hold, saga::Saga, shipping::fulfillment_id,
+    Action, Command, Contact, Details, Ending, Event, Extras, Fact, Order, OrderState, Rejection, Status, StockTrack,
+    attention::{Attention, Hold},
+    saga::Saga,
+    shipping::fulfillment_id,
 };
 use crate::{
     erasure::{Personal, REDACTED, redact_reason},
@@ -29,12 +31,12 @@ impl Folded for Order {
 }
 
 impl Personal for Order {
-    fn redacted_at_ms(state: &State) -> Option<u64> {
-        state.later.redacted_at_ms
+    fn redacted_at_ms(state: &OrderState) -> Option<u64> {
+        state.redacted_at_ms
     }
 
-    fn obstacle(state: &State) -> Option<&'static str> {
-        OrderState::of(state).obstacle()
+    fn obstacle(state: &OrderState) -> Option<&'static str> {
+        state.obstacle()
     }
 
     fn redact_event(event: &mut Event) {
@@ -54,7 +56,7 @@ impl Saga<'_> {
         self.require_settled()?;
         let mut state = self.state.clone();
         state.redact(self.context.now_ms);
-        self.emit(Fact::Redacted { timeline, state: Box::new(state.into()) });
+        self.emit(Fact::Redacted { timeline, state: Box::new(state) });
         self.effect(Effect::forget_history());
         Ok(())
     }
@@ -99,7 +101,10 @@ impl OrderState {
         self.details.iter_mut().for_each(redact_details);
         self.extras.iter_mut().for_each(redact_extras);
         self.ending.iter_mut().for_each(Ending::redact);
-        self.attention.iter_mut().for_each(|attention| redact_reason(&mut attention.text));
+        self.attention = self.attention.take().map(|Attention { mut text, .. }| {
+            redact_reason(&mut text);
+            Attention::from(text)
+        });
         self.hold = self.hold.take().map(|hold| {
             let mut text = String::from(hold);
             redact_reason(&mut text);

@@ -1,7 +1,7 @@
 //! `/v1/orders`.
 
 use super::{
-    OrderState, batching,
+    batching,
     body::OrderBody,
     conflict::Conflict,
     events::Events,
@@ -13,12 +13,14 @@ use super::{
 use crate::{
     FieldError, Money, Order, OrderView, RefundOrder, UpdateOrder,
     dry_run::{self, DryRun},
-    erasure, history,
+    erasure,
+    gateway::settings::require_gateway,
+    history,
     openapi::{
         ConsistencyParam, CreateHeaders, PageParams, ProblemResponse, SettleHeaders, StreamHeaders, StreamedEvent,
         WriteHeaders,
     },
-    order::{Command, Rejection, Reply},
+    order::{Action, Command, Rejection, Reply, Status},
     problem::invalid,
 };
 use axum::{
@@ -41,7 +43,6 @@ use quorate_http::{
     resource::{self, Get, add_location},
     routes, sse,
 };
-use quorate_runtime::{__private::Feature, Cluster};
 use serde_json::json;
 
 const ROUTE: &str = "/v1/orders";
@@ -70,6 +71,9 @@ pub fn routes() -> Routes {
 )]
 pub(crate) async fn place(order: Form<Box<OrderBody>>) -> Result<Response, Problem> {
     let (id, change) = new_order(order)?;
+    if names_card(&change.value) {
+        require_gateway::<Order>(&change.api.cluster, &id).await?;
+    }
     let mut response = write(&id, change, StatusCode::CREATED).await?;
     add_location(&mut response, ROUTE, &id);
     Ok(response)
@@ -82,14 +86,23 @@ fn new_order(order: Form<Box<OrderBody>>) -> Result<(String, Change<Command>), P
     Ok((id, order.check(|body| body.validate())?))
 }
 
+fn names_card(command: &Command) -> bool {
+    match command {
+        Command::Place(order) | Command::PlaceWith(order, _) | Command::PlaceOnTerms(order, ..) => {
+            !order.payment_method.is_empty()
+        }
+        _ => false,
+    }
+}
+
 /// Cancel an order, or what was not shipped of it: its stock and money are returned.
 ///
-/// With `items`, only these units of a confirmed order are cancelled. Always send `"strict": true`. Without it, a cancel
-/// of a whole order that needs attention retries, acknowledges or closes instead. That is deprecated: use `…/resolve`.
+/// With `items`, only these units of a confirmed order are cancelled. A cancel of a whole order that needs attention
+/// gets 409: use `…/resolve`, or send `"strict": true` to cancel it nevertheless.
 #[utoipa::path(
     post, operation_id = "cancel_order", path = "/v1/orders/{id}/cancel", tag = "orders",
     params(("id" = String, Path), DryRun, SettleHeaders),
-    request_body(content = Option<CancelBody>, example = json!({"reason": "changed my mind", "strict": true})),
+    request_body(content = Option<CancelBody>, example = json!({"reason": "changed my mind"})),
     responses(
         (status = 200, description = "The order, on its way back", body = OrderView),
         (status = 409, response = ProblemResponse),
@@ -246,7 +259,7 @@ pub(super) async fn change_or_preview<T>(
     }
     let Reply::Order(after) = reply else { return Err(resource::no_answer::<Order>(&id)) };
     let mut view = OrderView::of(&id, &after, before.version).ok_or_else(|| resource::no_answer::<Order>(&id))?;
-    let refund = OrderState::from(before.state).refund_until(&OrderState::from(*after), is_retry);
+    let refund = before.state.refund_until(&after, is_retry);
     view.would_refund = Money::new(refund, view.currency).ok();
     Ok(reply::written(StatusCode::OK, &view, before.version, false))
 }
@@ -258,19 +271,11 @@ fn write(id: &str, change: Change<Command>, status: StatusCode) -> impl Future<O
         Reply::Order(state) => Some((status, *state)),
         Reply::Ack => None,
     };
-    let written = match change.try_map(|command| prepare(&cluster, command)) {
+    let written = match change.try_map(|command| batching::choose(&cluster, command)) {
         Ok(change) => Either::Left(resource::write::<Order>(id, change, shown, rejected)),
         Err(problem) => Either::Right(ready(Err(problem))),
     };
     written.and_then(move |response| async move { Ok(erasure::redact_replay::<Order>(&cluster, id, response).await) })
-}
-
-/// Refuses a command that some member cannot read yet.
-fn prepare(cluster: &Cluster, command: Command) -> Result<Command, Problem> {
-    if matches!(command, Command::Credit { .. } | Command::UndoPayment { .. } | Command::CancelFor { .. }) {
-        cluster.require(Feature::Accounts)?;
-    }
-    batching::choose(cluster, command)
 }
 
 fn rejected(id: &str, reason: &Rejection) -> Problem {
@@ -283,7 +288,14 @@ fn rejected(id: &str, reason: &Rejection) -> Problem {
         }
         Rejection::IllegalTransition { action, from, allowed } => {
             let allowed: Vec<_> = allowed.iter().map(|status| status.name()).collect();
-            Problem::illegal_transition(&format!("{action} the order"), from.name(), &allowed)
+            let mut problem = Problem::illegal_transition(&format!("{action} the order"), from.name(), &allowed);
+            if (*action, *from) == (Action::Cancel, Status::NeedsAttention) {
+                problem.detail = format!(
+                    "cannot cancel the order: it needs attention; send one of its `actions` to {ROUTE}/{id}/resolve, or \
+                     cancel the units that are left to ship with `\"strict\": true`"
+                );
+            }
+            problem
         }
         Rejection::Invalid { detail } => match Conflict::of(reason) {
             Some(conflict) => conflict.problem(detail),
@@ -305,7 +317,6 @@ fn conflict(reason: &Rejection) -> Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::order::{Action, Status};
 
     #[test]
     fn a_refused_transition_names_the_state_and_where_it_can_go() {

@@ -35,7 +35,7 @@ pub(super) fn decide(state: OrderState, input: Input, context: &Context<'_>) -> 
         return Decision::Reject(rejection);
     }
     saga.compensate();
-    let reply = if is_request { Reply::Order(Box::new(saga.state.into())) } else { Reply::Ack };
+    let reply = if is_request { Reply::Order(Box::new(saga.state)) } else { Reply::Ack };
     Decision::Accept { events: saga.events, effects: saga.effects, reply }
 }
 
@@ -136,7 +136,8 @@ impl Saga<'_> {
         if self.context.id.len() > ID_BYTES_MAX {
             return Err(Rejection::Invalid { detail: format!("an order id has at most {ID_BYTES_MAX} bytes") });
         }
-        if extras.as_ref().is_some_and(Extras::has_reserved_name) {
+        let mut names = extras.iter().flat_map(|extras| &extras.names).flatten();
+        if names.any(|name| name.starts_with(char::is_control)) {
             return Err(Rejection::Invalid { detail: "the name of a line has a control character".to_owned() });
         }
         let now_ms = self.context.now_ms;

@@ -1,7 +1,9 @@
-//! The bodies of `/returns`, `/cancel`, `/resolve`, `/payments` and `/credits` of an order. Programs build [`ReturnForm`] and
-//! [`CancelForm`], so those types cannot gain the routes' newer fields.
+//! The bodies of `/returns`, `/cancel`, `/resolve`, `/payments` and `/credits` of an order.
 
-use super::{CancelForm, Command, ParcelLine, ReturnForm, ReturnTerms, request::REASON_CHARS_MAX, resolve::Resolution};
+use super::{
+    Command, ParcelLine, ReturnTerms, parcel_requests::check_items, redaction::REQUESTED, request::REASON_CHARS_MAX,
+    resolve::Resolution,
+};
 use crate::{
     Currency, Money,
     fields::{Checks, FieldError},
@@ -67,7 +69,7 @@ pub(crate) struct CancelBody {
     /// `false` writes the units off, for example because they are broken. Such a request is always strict.
     #[serde(default)]
     restock: Option<bool>,
-    /// `true`: the request cancels, or gets 409. It never resolves an order that needs attention instead.
+    /// `true` cancels a whole order even if it needs attention. Without it, such an order responds with 409.
     #[serde(default)]
     strict: Option<bool>,
     /// The whole refund, in place of the computed one. It may be 0. Such a request is always strict.
@@ -113,43 +115,43 @@ pub(crate) struct CreditOrder {
 
 impl ReturnBody {
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
-        let Self { items, reason, restock, refund_shipping, refund } = self;
-        let computed = ReturnForm { items, reason, restock, refund_shipping }.validate();
-        let Some(refund) = refund else { return computed };
-        match (computed, refund.check()) {
-            (Ok(Command::Return { items, reason }), Ok(refund)) => {
-                Ok(Command::ReturnFor { items, reason, terms: ReturnTerms::USUAL, refund })
-            }
-            (Ok(Command::ReturnWith { items, reason, terms }), Ok(refund)) => {
-                Ok(Command::ReturnFor { items, reason, terms, refund })
-            }
-            (computed, refund) => Err(computed.err().into_iter().chain(refund.err()).flatten().collect()),
-        }
+        let mut checks = Checks::default();
+        let items = check_items(&mut checks, self.items);
+        let reason = self.reason.inspect(|reason| checks.text("reason", reason, REASON_CHARS_MAX));
+        let terms =
+            ReturnTerms { restock: self.restock != Some(false), refund_shipping: self.refund_shipping == Some(true) };
+        let command = match self.refund.and_then(|refund| refund.check(&mut checks)) {
+            Some(refund) => Command::ReturnFor { items, reason, terms, refund },
+            None => Command::ReturnWith { items, reason, terms },
+        };
+        checks.finish(command)
     }
 }
 
 impl ChosenRefund {
-    fn check(self) -> Result<Money, Vec<FieldError>> {
-        let mut checks = Checks::default();
+    /// `None` if `checks` has got an error.
+    fn check(self, checks: &mut Checks) -> Option<Money> {
         let amount = checks.range("refund.amount", self.amount, 0, AMOUNT_MAX);
         let currency = self.currency.parse::<Currency>();
-        let currency = currency.map_err(|unknown| checks.wrong("refund.currency", unknown.to_string())).ok();
-        checks.finish(currency.and_then(|currency| Money::new(amount, currency).ok()))?.ok_or_else(Vec::new)
+        let currency = currency.map_err(|unknown| checks.wrong("refund.currency", unknown.to_string())).ok()?;
+        Money::new(amount, currency).ok()
     }
 }
 
 impl CancelBody {
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
+        let mut checks = Checks::default();
+        let items = check_items(&mut checks, self.items);
+        let reason = self.reason.inspect(|reason| checks.text("reason", reason, REASON_CHARS_MAX));
+        let reason = reason.unwrap_or_else(|| REQUESTED.to_owned());
         let restock = self.restock != Some(false);
-        let strict = self.strict == Some(true);
-        let form = CancelForm { items: self.items, reason: self.reason };
-        match (form.check(), self.refund.map(ChosenRefund::check).transpose()) {
-            (Ok((items, reason)), Ok(Some(refund))) => Ok(Command::CancelFor { items, reason, restock, refund }),
-            (Ok((items, reason)), Ok(None)) => {
-                Ok(Command::CancelWith { strict: strict || !items.is_empty(), items, reason, restock })
-            }
-            (form, refund) => Err(form.err().into_iter().chain(refund.err()).flatten().collect()),
-        }
+        let is_strict = self.strict == Some(true) || !restock;
+        let command = match self.refund.and_then(|refund| refund.check(&mut checks)) {
+            Some(refund) => Command::CancelFor { items, reason, restock, refund },
+            None if is_strict => Command::CancelWith { items, reason, restock, strict: true },
+            None => Command::CancelItems { items, reason },
+        };
+        checks.finish(command)
     }
 }
 

@@ -15,22 +15,27 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 use utoipa::ToSchema;
 
-/// The state on which an order decides. `compat::order` converts it from and to the stored form, [`super::State`].
-#[derive(Debug, Clone)]
-pub(crate) struct OrderState {
+/// The state of an order. `stored` has its encoding.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct OrderState {
     /// Absent while the order is not placed.
     pub details: Option<Arc<Details>>,
     /// `None` if the order was placed without extras, and has no books.
     pub extras: Option<Arc<Extras>>,
+    /// The order's position in its state machine.
     pub status: Status,
+    /// The progress of its stock, over all SKUs.
     pub stock: StockTrack,
+    /// The status of its payment, as the order knows it.
     pub payment: PaymentTrack,
     /// One per SKU, sorted by SKU. Those without a stock come last.
     pub reservations: Vec<Reservation>,
     /// The final status and its reason, once the order is being unwound.
     pub ending: Option<Ending>,
+    /// The latest reason why it needs attention.
     pub attention: Option<Attention>,
-    pub hold: Option<Hold>,
+    pub(crate) hold: Option<Hold>,
+    /// Fulfillments and returns.
     pub shipping: Shipping,
     /// The indexes of the returns whose items stay out of stock.
     pub written_off: Vec<usize>,
@@ -39,10 +44,12 @@ pub(crate) struct OrderState {
     /// The payment's own sum of refunds in minor units, once it has reported one to an order that is unwound.
     pub reported_refunds: Option<i64>,
     /// `None` until an event writes to them. Most orders have none.
-    pub books: Option<Box<Books>>,
+    pub(crate) books: Option<Box<Books>>,
     /// The deadline for the customer's confirmation, for an order that can be backordered; `None` while it waits for stock.
     pub due_ms: Option<u64>,
+    /// The time of the latest event, in milliseconds since the epoch.
     pub updated_at_ms: u64,
+    /// The time at which the personal data was dropped, in milliseconds since the epoch.
     pub redacted_at_ms: Option<u64>,
 }
 
@@ -99,7 +106,6 @@ pub enum StockTrack {
 pub enum PaymentTrack {
     /// Not requested yet. An order that is paid outside the gateway stays so while money is due, and its JSON has `due`.
     #[default]
-    #[serde(alias = "due")]
     Pending,
     /// The charge was requested and has no result yet.
     Authorizing,
@@ -272,7 +278,7 @@ impl OrderState {
                 let expired = self.reservations.iter_mut().filter(|leg| leg.sku == *sku);
                 expired.for_each(|leg| leg.status = ReservationStatus::Expired);
             }
-            Fact::Redacted { state, .. } => *self = Self::of(state),
+            Fact::Redacted { state, .. } => self.clone_from(state),
             Fact::PaymentProcessing => self.payment = PaymentTrack::Authorizing,
             Fact::RefundedAtGateway { reference, refund } => self.note_outside(reference, refund.amount(), event.at_ms),
             Fact::RefundReduced { return_id, refund } => self.reduce_refund(return_id, refund.amount()),
@@ -333,6 +339,10 @@ impl OrderState {
             Status::NeedsAttention => vec![self.shipping_status()],
             status => status.allowed().to_vec(),
         }
+    }
+
+    pub(crate) fn line_count(&self) -> usize {
+        self.details.as_ref().map_or(0, |details| details.items.len())
     }
 
     /// True if the order has a payment, or will have one if nothing fails.

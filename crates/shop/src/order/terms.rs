@@ -1,4 +1,4 @@
-//! The choices of a new order that need format 5.
+//! The choices of a new order beyond its lines: the way to pay, a reservation, and included taxes.
 
 use super::{OrderState, Reservation};
 use crate::stock::{Leg, batch::CHAIN_LEGS_MAX};
@@ -23,11 +23,6 @@ pub struct Terms {
 }
 
 impl Terms {
-    /// False if [`Terms::add_to`] adds nothing.
-    pub(super) fn are_shown(&self) -> bool {
-        self.is_external || self.reservation.is_some() || !self.unstocked.is_empty() || !self.included.is_empty()
-    }
-
     /// Adds the terms to JSON that shows the order's `items` and `adjustments`.
     pub(super) fn add_to(&self, order: &mut Value) {
         for at in &self.unstocked {

@@ -1,8 +1,14 @@
 //! An order as the API shows it.
 
+mod lines;
+mod payments;
+
+pub use lines::{AdjustmentView, ItemView};
+pub use payments::{CreditView, PaymentKind, PaymentStatus, ReceiptView};
+
 use super::{
-    Address, Adjustment, Extras, Fulfillment, Item, Line, Order, OrderState, PaymentTrack, Reason, Refund,
-    ReservationStatus, Return, ReturnKind, State, Status, amounts,
+    Address, Fulfillment, Line, Order, OrderState, PaymentTrack, Reason, Refund, ReservationStatus, Resolution, Return,
+    ReturnKind, Status, amounts,
     body::{AdjustmentBody, ItemBody},
     payment_id,
     shipping::{fulfillment_id, return_id},
@@ -10,21 +16,18 @@ use super::{
 };
 use crate::{
     Currency, Money,
+    gateway::cards,
     stock::{self, Owner},
 };
 use quorate_entity::wire;
 use quorate_http::{Api, resource::Shown, time::rfc3339};
-use serde::{Deserialize, Deserializer, Serialize};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 use utoipa::ToSchema;
 
 /// An order, with its reservations, shipments, returns and refunds.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(remote = "Self")]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 #[schema(as = Order)]
 pub struct OrderView {
     /// The id of the order, as used in paths.
@@ -37,8 +40,8 @@ pub struct OrderView {
     #[schema(inline)]
     pub status: Status,
     /// The status of its payment.
-    #[schema(inline)]
-    pub payment_status: PaymentTrack,
+    #[schema(schema_with = payments::status_schema)]
+    pub payment_status: PaymentStatus,
     /// The progress of shipments and returns, even while the order needs attention.
     #[schema(inline)]
     pub fulfillment_status: FulfillmentStatus,
@@ -46,23 +49,22 @@ pub struct OrderView {
     pub customer_id: String,
     /// The lines as they were ordered.
     #[schema(value_type = Vec<ItemBody>)]
-    pub items: Vec<Item>,
+    pub items: Vec<ItemView>,
     /// The currency of all amounts in the order.
     pub currency: Currency,
     /// The price of all items.
     pub subtotal: Money,
     /// Shipping, tax and discounts.
     #[schema(value_type = Vec<AdjustmentBody>)]
-    pub adjustments: Vec<Adjustment>,
+    pub adjustments: Vec<AdjustmentView>,
     /// `subtotal` + shipping + tax − discounts. A tax that is `included` does not count.
     pub total: Money,
     /// The money that went back to the customer, by refunds or because the order was cancelled.
     pub refunded: Money,
     /// The money that was paid, and is neither refunded, nor about to be, nor lost in a dispute.
-    #[serde(default)]
     pub refundable: Option<Money>,
     /// Only in the answer to a dry run: the money that the request would give back.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub would_refund: Option<Money>,
     /// One per SKU, once the stock has granted it.
     pub reservations: Vec<ReservationView>,
@@ -76,38 +78,35 @@ pub struct OrderView {
     pub refunds: Vec<RefundView>,
     /// Absent if there is no payment and never will be: the order is free, is paid outside the gateway, or ended
     /// before its payment began.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub payment_id: Option<String>,
     /// True if the order may wait for stock.
     pub backorder: bool,
     /// The customer's e-mail address.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub email: Option<String>,
     /// The address to send the items to.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub shipping_address: Option<Address>,
     /// The address for the invoice.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub billing_address: Option<Address>,
     /// Your own keys and values.
     pub metadata: BTreeMap<String, String>,
-    /// The JSON has the names of items and the targets of adjustments in their lines.
-    #[serde(skip)]
-    pub extras: Option<Arc<Extras>>,
     /// The gateway's id of the customer who has saved the payment method.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub gateway_customer: Option<String>,
     /// The page to which the bank sends the customer after 3-D Secure.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub return_url: Option<String>,
     /// Why it was (or is about to be) rejected, cancelled or expired.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<Reason>,
     /// Why it needs attention.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub attention: Option<String>,
     /// When its personal data was dropped. `customer_id` is then `redacted`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime)]
     pub redacted_at: Option<String>,
     /// Increases with every change of the order.
@@ -118,10 +117,45 @@ pub struct OrderView {
     /// When the order last changed.
     #[schema(format = DateTime)]
     pub updated_at: String,
+    /// The money that has arrived, before refunds and disputes.
+    pub amount_paid: Money,
+    /// The debt that was waived by credits, returns and cancellations. Only an order with `"payment": "external"` has any.
+    pub amount_credited: Money,
+    /// The money that the customer's bank has taken back in lost disputes.
+    pub amount_lost: Money,
+    /// The money that the customer is still to get. While some refunds need attention, it is the sum of those alone.
+    pub amount_owed: Money,
+    /// The money that the customer still has to pay. Only with `"payment": "external"`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub amount_due: Option<Money>,
+    /// The money that has arrived outside the gateway, oldest first. Only with `"payment": "external"`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(inline)]
+    pub payments: Option<Vec<ReceiptView>>,
+    /// The credits that staff have given, oldest first. Only with `"payment": "external"`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(inline)]
+    pub credits: Option<Vec<CreditView>>,
+    /// While the order needs attention: the actions that `POST …/resolve` accepts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(inline)]
+    pub actions: Option<Vec<Resolution>>,
+    /// Present if the customer pays outside the gateway.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(schema_with = payments::kind_schema)]
+    pub payment: Option<PaymentKind>,
+    /// The id of the reservation that the order was placed with.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub reservation: Option<String>,
+    /// `true` if the order was paid with a card of the sandbox, so that no money has moved. Otherwise absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub sandbox: Option<bool>,
 }
 
 /// The progress of an order's shipments and returns.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FulfillmentStatus {
     /// Nothing was shipped.
@@ -137,7 +171,7 @@ pub enum FulfillmentStatus {
 }
 
 /// The units of one SKU that are reserved for an order.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 #[schema(as = Reservation)]
 pub struct ReservationView {
     /// The id of the reservation, derived from that of the order.
@@ -151,13 +185,13 @@ pub struct ReservationView {
     #[schema(inline)]
     pub status: ReservationStatus,
     /// Absent while the order waits for stock.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime)]
     pub expires_at: Option<String>,
 }
 
 /// A number of units of one SKU of the order, summed over its lines.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 pub struct ParcelItem {
     /// The SKU of an item of the order.
     #[schema(min_length = 1, max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$", example = "mug-blue")]
@@ -168,7 +202,7 @@ pub struct ParcelItem {
 }
 
 /// One shipment of an order.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 #[schema(as = Fulfillment)]
 pub struct FulfillmentView {
     /// The id of the shipment. It ends in its number within the order, from 1.
@@ -177,7 +211,7 @@ pub struct FulfillmentView {
     /// The units that were shipped.
     pub items: Vec<ParcelItem>,
     /// The carrier's tracking number, if one was given.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub tracking: Option<String>,
     /// When the shipment was recorded.
     #[schema(format = DateTime)]
@@ -185,7 +219,7 @@ pub struct FulfillmentView {
 }
 
 /// Items that came back or were cancelled, and their refund.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 #[schema(as = Return)]
 pub struct ReturnView {
     /// The id of the return or cancellation.
@@ -201,13 +235,13 @@ pub struct ReturnView {
     /// True once its items are back in stock.
     pub restocked: bool,
     /// `false` if its items stay out of stock. Otherwise absent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub restock: Option<bool>,
     /// `true` if `refund` includes the shipping. Otherwise absent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub refund_shipping: Option<bool>,
     /// The reason that the request gave.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// When the return or cancellation was recorded.
     #[schema(format = DateTime)]
@@ -215,7 +249,7 @@ pub struct ReturnView {
 }
 
 /// A refund without a return.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 #[schema(as = OrderRefund)]
 pub struct RefundView {
     /// The id of the refund. Refunds share their numbering with returns and cancellations.
@@ -227,7 +261,7 @@ pub struct RefundView {
     #[schema(inline)]
     pub status: Refund,
     /// The reason that the request gave, or `made at the gateway as` and the gateway's id of the refund.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// When the refund was requested.
     #[schema(format = DateTime)]
@@ -236,8 +270,7 @@ pub struct RefundView {
 
 impl OrderView {
     /// `None` for an order that was never placed.
-    pub fn of(id: &str, state: &State, version: u64) -> Option<Self> {
-        let state = &OrderState::of(state);
+    pub fn of(id: &str, state: &OrderState, version: u64) -> Option<Self> {
         let details = state.details.as_deref()?;
         let money = |amount| Money::new(amount, details.total.currency()).ok();
         let returns = |kind| {
@@ -250,17 +283,20 @@ impl OrderView {
         let payer = state.extras.as_ref().map(|extras| &extras.payer);
         let refunds = returns(ReturnKind::Refund)?.into_iter().map(RefundView::of).collect();
         let parcels = state.shipping.fulfillments.iter().enumerate().filter(|(_, parcel)| !parcel.lines.is_empty());
-        let view = Self {
+        let is_external = state.is_external();
+        // An order does not store its gateway, but no real one takes these cards.
+        let is_sandbox = account.paid > 0 && cards::approves(&details.payment_method);
+        Some(Self {
             id: id.to_owned(),
             number: details.number.clone(),
             status: state.status,
-            payment_status: state.payment,
+            payment_status: PaymentStatus::of(state),
             fulfillment_status: FulfillmentStatus::of(state),
             customer_id: details.customer_id.clone(),
-            items: details.items.clone(),
+            items: lines::items(state, details),
             currency: details.total.currency(),
             subtotal: money(amounts::goods(&details.items)?)?,
-            adjustments: details.adjustments.clone(),
+            adjustments: lines::adjustments(state, details),
             total: details.total,
             refunded: money(account.refunded)?,
             refundable: money(state.refundable()),
@@ -276,7 +312,6 @@ impl OrderView {
             shipping_address: details.contact.shipping_address.clone(),
             billing_address: details.contact.billing_address.clone(),
             metadata: details.metadata.clone(),
-            extras: state.extras.clone(),
             gateway_customer: payer.and_then(|payer| payer.gateway_customer.clone()),
             return_url: payer.and_then(|payer| payer.return_url.clone()),
             reason: state.reason(),
@@ -285,14 +320,27 @@ impl OrderView {
             version,
             created_at: rfc3339(details.created_at_ms),
             updated_at: rfc3339(state.updated_at_ms),
-        };
-        Some(view.with_additions(state, account))
+            amount_paid: money(account.paid)?,
+            amount_credited: money(account.credited)?,
+            amount_lost: money(account.lost)?,
+            amount_owed: money(account.owed)?,
+            amount_due: if is_external { money(account.due) } else { None },
+            payments: is_external.then(|| payments::receipts(id, state)),
+            credits: is_external.then(|| payments::credits(state)),
+            actions: (state.status == Status::NeedsAttention).then(|| state.resolutions()),
+            payment: is_external.then_some(PaymentKind::External),
+            reservation: state.books().terms.reservation.clone(),
+            sandbox: is_sandbox.then_some(true),
+        })
     }
 
     /// True if the order makes no further progress by itself, or if the customer must act. `Prefer: wait`
     /// can then stop.
     pub fn is_settled(&self) -> bool {
-        is_settled(self.status, self.payment_status)
+        match self.payment_status {
+            PaymentStatus::Due => self.status.is_settled(),
+            PaymentStatus::Track(payment) => is_settled(self.status, payment),
+        }
     }
 }
 
@@ -300,18 +348,12 @@ pub(super) fn is_settled(status: Status, payment: PaymentTrack) -> bool {
     payment == PaymentTrack::RequiresAction || status.is_settled() && payment != PaymentTrack::Refunding
 }
 
-impl<'de> Deserialize<'de> for OrderView {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        Self::deserialize(from)
-    }
-}
-
 impl Shown for Order {
     type View = OrderView;
     const NAMED: &'static str = "order";
     const FOLLOWERS: Option<&'static str> = Some(<stock::Stock as quorate_entity::Entity>::TYPE);
 
-    fn view(id: &str, state: &State, version: u64) -> Option<OrderView> {
+    fn view(id: &str, state: &OrderState, version: u64) -> Option<OrderView> {
         OrderView::of(id, state, version)
     }
 

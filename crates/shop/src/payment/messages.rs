@@ -68,7 +68,7 @@ pub enum Command {
     Redact(Timeline),
     /// From the retention: delete the payment.
     Delete,
-    /// Like `GatewayAnswered`, once every member reads format 4.
+    /// The form of `GatewayAnswered` from format 4 on.
     GatewayResponded {
         /// Names the operation, its attempt and its round.
         tag: String,
@@ -77,7 +77,7 @@ pub enum Command {
         /// The id of the shop under which the request was sent.
         shop: Option<String>,
     },
-    /// Like `GatewayNotified`, once every member reads format 4.
+    /// The form of `GatewayNotified` from format 4 on.
     GatewayReported {
         /// The gateway's id of the authorization. The payment ignores a report about another one.
         authorization: String,
@@ -90,7 +90,7 @@ pub enum Command {
     ConfirmationDue,
     /// From a reconciliation: the gateway has a charge for this payment, which the shop has forgotten.
     Record(Box<FoundCharge>),
-    /// From its order: staff have paid money back without the gateway. Needs format 5.
+    /// From its order: staff have paid money back without the gateway.
     Repaid {
         /// The order that sends the command.
         order_id: String,
@@ -320,7 +320,7 @@ pub enum Fact {
     CustomerConfirmed,
     /// The gateway has a refund that this payment did not request, or such a refund has failed.
     RefundRecorded(OutsideRefund),
-    /// The dispute of the event before is an inquiry, which takes no money. This fact and all later ones need format 6.
+    /// The dispute of the event before is an inquiry, which takes no money.
     InquiryOpened {
         /// The gateway's id of the dispute.
         dispute_id: String,

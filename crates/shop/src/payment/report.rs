@@ -21,14 +21,14 @@ pub enum Report {
     Notice(Notice),
     /// A refund that the payment did not request.
     Refund(OutsideRefund),
-    /// Like `Notice::Disputed`, but the order learns the amount of a loss. Needs format 5.
+    /// Like `Notice::Disputed`, but the order learns the amount of a loss.
     Dispute {
         /// The dispute as the gateway has reported it.
         dispute: Dispute,
         /// True if it was read from the gateway just now. A webhook can be days old.
         is_current: bool,
     },
-    /// A new dispute is an inquiry. This report and the next one need format 6.
+    /// A new dispute is an inquiry.
     Inquiry(Dispute),
     /// An inquiry has become a chargeback.
     Escalation(Dispute),

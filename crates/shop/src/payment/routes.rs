@@ -69,6 +69,7 @@ pub(crate) async fn create(
     let id = identity::derived_id("pay_", ROUTE, payment.conditions().required_key()?);
     let valid_ms = u64::try_from(valid.as_millis()).unwrap_or(u64::MAX);
     let payment = payment.check(|payment| payment.validate(valid_ms))?;
+    settings::require_gateway::<Payment>(&api.cluster, &id).await?;
     let mut response = write(&id, payment.map(Command::Ask), StatusCode::CREATED).await?;
     add_location(&mut response, ROUTE, &id);
     Ok(response)

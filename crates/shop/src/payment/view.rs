@@ -3,7 +3,10 @@
 use super::{Dispute, Payment, Refund, RefundStatus, State, Status};
 use crate::{
     Money,
-    gateway::messages::{NextAction, Operation},
+    gateway::{
+        cards,
+        messages::{NextAction, Operation},
+    },
 };
 use quorate_http::{resource::Shown, time::rfc3339};
 use serde::{Deserialize, Serialize};
@@ -75,6 +78,10 @@ pub struct PaymentView {
     /// The time of its last change.
     #[schema(format = DateTime)]
     pub updated_at: String,
+    /// `true` if the sandbox has authorized the payment, so that no money has moved. Otherwise absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub sandbox: Option<bool>,
 }
 
 /// A refund of all or a part of the captured amount.
@@ -104,6 +111,8 @@ impl PaymentView {
             return None;
         }
         let part = |units| state.amount.and_then(|amount| Money::new(units, amount.currency()).ok());
+        let is_sandbox =
+            state.authorization.as_ref().is_some_and(|reference| cards::is_own_authorization(id, reference));
         Some(Self {
             id: id.to_owned(),
             status: state.status,
@@ -126,6 +135,7 @@ impl PaymentView {
             version,
             created_at: rfc3339(state.created_at_ms),
             updated_at: rfc3339(state.updated_at_ms),
+            sandbox: is_sandbox.then_some(true),
         })
     }
 

@@ -31,7 +31,7 @@ pub enum Command {
     Stock(Answer),
     /// From the retention: delete a reservation that has ended.
     Delete,
-    /// Like `Hold`, but all stocks are asked at once. Needs format 5.
+    /// Like `Hold`, but all stocks are asked at once. Only old releases send it.
     HoldAtOnce(NewReservation),
     /// From an order: give it the held units, and reserve what it needs beyond them.
     HandOver {
@@ -40,9 +40,9 @@ pub enum Command {
         /// The order may wait for stock.
         may_wait: bool,
     },
-    /// Like `HoldAtOnce`, but no other owner is refused because of a reservation that fails. Needs format 6.
+    /// Like `HoldAtOnce`, but no other owner is refused because of a reservation that fails.
     HoldAll(NewReservation),
-    /// Like `HandOver`, for an order that holds or queues every line. Needs format 6.
+    /// Like `HandOver`, for an order that holds or queues every line.
     HandOverAll {
         /// The order and all its legs.
         route: Route,

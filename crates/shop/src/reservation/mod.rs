@@ -28,7 +28,7 @@ use crate::{
     order::{self, Order},
     stock::{
         self, Answer, Owner, Route,
-        batch::{Basket, CHAIN_LEGS_MAX, Cart, Way, Work},
+        batch::{Basket, CHAIN_LEGS_MAX, Cart, Work},
     },
 };
 use quorate_entity::{Codec, Context, Decision, Draft, Effect, Entity, Row};
@@ -91,9 +91,9 @@ struct ReservationDecider<'a> {
 impl ReservationDecider<'_> {
     fn handle(&mut self, command: Command) -> Result<(), Rejection> {
         match command {
-            Command::Hold(wanted) => self.hold(wanted, Way::Chain)?,
-            Command::HoldAtOnce(wanted) => self.hold(wanted, Way::UpToFirstWait)?,
-            Command::HoldAll(wanted) => self.hold(wanted, Way::AllLegs)?,
+            Command::Hold(wanted) => self.hold(wanted, None)?,
+            Command::HoldAtOnce(wanted) => self.hold(wanted, Some(Work::Reserve))?,
+            Command::HoldAll(wanted) => self.hold(wanted, Some(Work::ReserveAll))?,
             Command::HandOver { route, may_wait } => self.hand_over(route, may_wait, Work::Reserve),
             Command::HandOverAll { route, may_wait } => self.hand_over(route, may_wait, Work::ReserveAll),
             _ if !self.draft.state.exists() => return Err(Rejection::NotFound),
@@ -107,7 +107,8 @@ impl ReservationDecider<'_> {
         Ok(())
     }
 
-    fn hold(&mut self, wanted: NewReservation, way: Way) -> Result<(), Rejection> {
+    /// Without the work of a batch, a chain asks the stocks, unless it would be too long.
+    fn hold(&mut self, wanted: NewReservation, work: Option<fn(Basket) -> Work>) -> Result<(), Rejection> {
         if self.draft.state.exists() {
             return Err(Rejection::AlreadyExists);
         }
@@ -120,12 +121,12 @@ impl ReservationDecider<'_> {
         let Some((sku, route)) = self.draft.state.route(self.context.id) else { return Ok(()) };
         let is_short = route.legs.len() <= CHAIN_LEGS_MAX;
         let basket = Basket { route, may_wait: false, cart: None };
-        match way {
-            Way::Chain if is_short => {
+        match work {
+            None if is_short => {
                 self.tell_stock(sku, &stock::Command::Reserve { route: basket.route, may_wait: false });
             }
-            Way::Chain | Way::UpToFirstWait => self.draft.effect(Work::Reserve(basket).begin()),
-            Way::AllLegs => self.draft.effect(Work::ReserveAll(basket).begin()),
+            None => self.draft.effect(Work::Reserve(basket).begin()),
+            Some(work) => self.draft.effect(work(basket).begin()),
         }
         Ok(())
     }

@@ -66,7 +66,6 @@ pub async fn make(reservation: Form<MakeReservation>) -> Result<Response, Proble
         let wanted = wanted.clone();
         change.value = match Way::choose(&change.api.cluster, wanted.items.len(), false)? {
             Way::Chain => Command::Hold(wanted),
-            Way::UpToFirstWait => Command::HoldAtOnce(wanted),
             Way::AllLegs => Command::HoldAll(wanted),
         };
     }

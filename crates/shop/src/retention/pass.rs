@@ -20,7 +20,6 @@ use quorate_entity::{Entity, EntityKey, Place};
 use quorate_erasure::Outcome;
 use quorate_http::problem::Problem;
 use quorate_runtime::{
-    __private::Feature,
     Cluster,
     cluster::{AskError, Consistency, OwnedShard, Unavailable},
 };
@@ -80,13 +79,12 @@ impl Pass {
         visit: Visit,
     ) -> Result<(), Unavailable> {
         let stored = self.cluster.entity::<StoredProgress>(format!("{}-{}", E::TYPE, self.shard.unique_name()));
-        let may_store = self.cluster.supports(Feature::RetentionProgress);
-        if walk.is_none() && may_store {
+        if walk.is_none() {
             *walk = Some(Walk::resume(Box::pin(stored.state(Consistency::Linearizable)).await?.state));
         }
         let walk = walk.get_or_insert_default();
         self.advance::<E>(walk, up_to_ms, visit).await?;
-        if may_store && let Some(progress) = walk.progress_to_store() {
+        if let Some(progress) = walk.progress_to_store() {
             match Box::pin(stored.ask(progress)).await {
                 Ok(()) => walk.mark_stored(),
                 Err(error) => tracing::debug!(%error, "the retention stores its progress later"),

@@ -24,7 +24,7 @@ use crate::{
 };
 use quorate_entity::{Codec, Context, Decision, Draft, Effect, Entity};
 use quorate_http::problem::{Code, Problem};
-use quorate_runtime::{__private::Feature, Cluster};
+use quorate_runtime::Cluster;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -61,8 +61,6 @@ pub struct Basket {
 #[derive(Clone, Copy, PartialEq)]
 pub enum Way {
     Chain,
-    /// [`Work::Reserve`], during a rolling upgrade.
-    UpToFirstWait,
     /// [`Work::ReserveAll`]
     AllLegs,
 }
@@ -132,13 +130,7 @@ impl Way {
                 format!("`reservation` and more than {CHAIN_LEGS_MAX} lines need the whole app: add `Shop::new()`");
             return if needs_batch { Err(Problem::new(Code::ValidationFailed, detail)) } else { Ok(Self::Chain) };
         }
-        Ok(if cluster.supports(Feature::QueuedBaskets) {
-            Self::AllLegs
-        } else if needs_batch || lines >= LEGS_MIN {
-            Self::UpToFirstWait
-        } else {
-            Self::Chain
-        })
+        Ok(Self::AllLegs)
     }
 }
 
@@ -339,7 +331,7 @@ impl Decider<'_> {
         }
     }
 
-    /// RELEASED-IS-FOREVER: an older node may go on with this work, and keeps only the legs of its last try.
+    /// A node of 0.1.5 may go on with this work, and keeps only the legs of its last try.
     fn advance_up_to_first_wait(&mut self, basket: &Basket) {
         let Route { done, legs, .. } = &basket.route;
         match (self.draft.state.phase, self.draft.state.first_missed) {

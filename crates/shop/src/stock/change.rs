@@ -4,8 +4,6 @@ pub use super::{
     messages::{Outcome, Setting, Units},
     survey::complete,
 };
-#[allow(deprecated)]
-pub use crate::compat::stock::{allow, allow_skus};
 
 use super::{Command, Rejection, Reply, Stock, StockView, Supply, sku, supply, survey};
 use quorate_entity::Condition;

@@ -3,8 +3,8 @@
 //! An owner is an order or a standalone reservation, and each of its SKUs is one *leg*. An order with several SKUs
 //! uses a *batch*, which asks all stocks at once. So does a reservation with four or more.
 //!
-//! The other owners use a *chain*. So do small orders that a program places as entities, or that begin during a
-//! rolling upgrade. The owner sends a command to the stock of its first SKU, sorted by name. Each stock that grants
+//! The other owners use a *chain*. So do small orders that a program places as entities.
+//! The owner sends a command to the stock of its first SKU, sorted by name. Each stock that grants
 //! its leg passes the rest on to the next stock, and the last one answers the owner. A stock that refuses
 //! answers the owner at once, and the owner then undoes the legs that were granted.
 //!

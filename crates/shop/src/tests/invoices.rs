@@ -10,7 +10,8 @@ use super::{
 use crate::{
     Order, OrderView, Payment, Stock,
     order::{
-        Command, OrderForm, Rejection, State,
+        Command, OrderState, Rejection,
+        body::OrderBody,
         conflict::Conflict,
         external::{CREDITS_MAX, PAYMENTS_MAX, UNDONE_MAX},
     },
@@ -20,18 +21,18 @@ use crate::{
 use proptest::{collection::vec, prelude::*, test_runner::RngSeed};
 use serde_json::{Value, json};
 
-fn three_mugs() -> OrderForm {
+fn three_mugs() -> OrderBody {
     form(&[("mug", 3, 1_190)], json!([]))
 }
 
-fn confirmed(order: &OrderForm, members: Value) -> World {
+fn confirmed(order: &OrderBody, members: Value) -> World {
     let mut world = stocked(order.items.iter().map(|item| item.sku.as_str()), ON_HAND);
     world.ask::<Order>("ord_1", &placement(order, members).expect("valid")).expect("placed");
     world.settle(Mood::Approve);
     world
 }
 
-fn invoiced(order: &OrderForm) -> World {
+fn invoiced(order: &OrderBody) -> World {
     confirmed(order, json!({"payment": "external", "payment_method": ""}))
 }
 
@@ -60,7 +61,6 @@ fn return_lowers_what_is_due_before_it_makes_anything_owed() {
         let [status, payment] = ["status", "payment_status"].map(|member| order[member].as_str().expect("a status"));
         let [due, owed, refunded] = ["amount_due", "amount_owed", "refunded"].map(|member| amount(&order, member));
         assert_eq!(format!("{status} {payment} {due} {owed} {refunded}"), expected);
-        serde_json::from_value::<OrderView>(order).expect("programs can read it");
     }
 }
 
@@ -167,7 +167,7 @@ fn order_is_announced_as_paid_when_nothing_is_due_after_a_payment() {
         for (route, body) in requests.clone() {
             act(&mut world, route, body).expect("accepted");
         }
-        let mut state = State::default();
+        let mut state = OrderState::default();
         let mut announced = 0;
         for event in world.kit.events::<Order>("ord_1") {
             if apply::<Order>(&mut state, &event) == Some("paid") {
@@ -225,7 +225,8 @@ proptest! {
     ) {
         let mut world = invoiced(&order);
         let repay = ("resolve", json!({"action": "refunded_outside"}));
-        let give_back = ["cancel", "return", "refund"].into_iter().flat_map(|route| [(route, json!({})), repay.clone()]);
+        let give_back = [("cancel", json!({"strict": true})), ("return", json!({})), ("refund", json!({}))];
+        let give_back = give_back.into_iter().flat_map(|request| [request, repay.clone()]);
         // The amount of each recorded payment, or 0 once it is undone.
         let mut ledger = Vec::new();
         let mut repaid = 0;

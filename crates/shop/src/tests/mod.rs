@@ -30,25 +30,28 @@ mod stripe;
 mod warehouse;
 mod world;
 
-use super::order::{NewOrder, PlaceItem, PlaceOrder};
+use super::order::{
+    Command, NewOrder,
+    body::{ItemBody, OrderBody},
+};
+use serde_json::json;
 
 /// A valid order with these lines at 100 minor units per piece, paid with `pm_card_ok`.
-fn order_of(lines: &[(&str, i64)]) -> PlaceOrder {
-    let item = |&(sku, quantity): &(&str, i64)| PlaceItem { sku: sku.into(), quantity, unit_price: 100 };
-    PlaceOrder {
-        customer_id: "cus_1".into(),
-        items: lines.iter().map(item).collect(),
-        currency: "USD".into(),
-        payment_method: "pm_card_ok".into(),
-        adjustments: Vec::new(),
-        backorder: false,
-        email: None,
-        shipping_address: None,
-        billing_address: None,
-        metadata: Default::default(),
-    }
+fn order_of(lines: &[(&str, i64)]) -> OrderBody {
+    let item = |&(sku, quantity): &(&str, i64)| ItemBody {
+        sku: sku.into(),
+        name: None,
+        quantity,
+        unit_price: 100,
+        stocked: None,
+    };
+    let body = json!({"customer_id": "cus_1", "currency": "USD", "payment_method": "pm_card_ok", "items": []});
+    OrderBody { items: lines.iter().map(item).collect(), ..serde_json::from_value(body).expect("a body") }
 }
 
 fn new_order(lines: &[(&str, i64)]) -> NewOrder {
-    order_of(lines).validate().expect("a valid order")
+    match order_of(lines).validate() {
+        Ok(Command::Place(order)) => *order,
+        other => panic!("not a plain order: {other:?}"),
+    }
 }

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     Order, Payment,
     gateway::stripe::reconcile::compare::found_charge,
-    order::{Command, PaymentTrack, Refund, Status},
+    order::{Command, PaymentStatus, PaymentTrack, Refund, Status},
     payment,
     timeline::Timeline,
 };
@@ -110,12 +110,12 @@ fn dashboard_refund_replaces_a_refund_that_has_failed() {
     shop.refund_becomes(2, "failed");
     shop.receive_all();
     assert_eq!(shown(&shop), (Status::NeedsAttention, 1000, 10_500));
-    act(&mut shop, "cancel", json!({}));
+    act(&mut shop, "resolve", json!({"action": "retry"}));
     assert_eq!((shown(&shop).0, shop.refunded()), (Status::PartiallyFulfilled, 2500));
 }
 
 #[test]
-fn lost_dispute_leaves_nothing_to_refund_and_one_cancel_closes_the_order() {
+fn lost_dispute_leaves_nothing_to_refund_and_one_request_closes_the_order() {
     for (shipped, status, mugs_on_hand) in [
         (None, Status::Cancelled, 100),
         (Some(mugs(1)), Status::Fulfilled, 99),
@@ -128,7 +128,7 @@ fn lost_dispute_leaves_nothing_to_refund_and_one_cancel_closes_the_order() {
         shop.receive_all();
         assert_eq!(shown(&shop), (Status::NeedsAttention, 0, 0));
         assert!(shop.request("ship", json!({})).is_err());
-        act(&mut shop, "cancel", json!({}));
+        act(&mut shop, "resolve", json!({"action": "close"}));
         assert_eq!(
             (shown(&shop), shop.order().attention, shop.world.levels("mug").on_hand),
             ((status, 0, 0), None, mugs_on_hand)
@@ -142,11 +142,11 @@ fn dispute_that_is_won_after_the_order_was_closed_needs_attention() {
     let mut shop = paid();
     shop.dispute_becomes("lost");
     shop.receive_all();
-    act(&mut shop, "cancel", json!({}));
+    act(&mut shop, "resolve", json!({"action": "close"}));
     shop.dispute_becomes("won");
     shop.receive_all();
     assert_eq!((shown(&shop).0, shop.refunded()), (Status::NeedsAttention, 0));
-    act(&mut shop, "cancel", json!({}));
+    act(&mut shop, "resolve", json!({"action": "retry"}));
     assert_eq!(shown(&shop), (Status::Cancelled, 13_000, 0));
 }
 
@@ -184,7 +184,7 @@ fn failed_refund_stops_no_shipment_return_or_cancellation() {
     );
     assert!(shop.request("return", json!({})).is_err(), "the lamp is not shipped");
     act(&mut shop, "cancel", json!({"items": [{"sku": "lamp", "quantity": 1}]}));
-    act(&mut shop, "cancel", json!({}));
+    act(&mut shop, "resolve", json!({"action": "retry"}));
     assert_eq!(shown(&shop), (Status::Returned, 13_000, 0));
     let goods: Vec<_> = shop.announced().into_iter().skip(4).filter(|name| *name != "needs_attention").collect();
     let twice = ["partially_fulfilled", "partially_returned"];
@@ -216,7 +216,7 @@ fn order_that_is_placed_again_after_a_restore_takes_its_recorded_charge() {
         shop.refund(500, Some("pay_1:refund-2"), "succeeded");
         assert_eq!(shop.reconcile().len(), 1);
         shop.settle();
-        assert_eq!((shop.order().status, shop.order().payment_status), (status, track));
+        assert_eq!((shop.order().status, shop.order().payment_status), (status, PaymentStatus::Track(track)));
         if status == Status::Confirmed {
             act(&mut shop, "refund", json!({"amount": {"amount": 500, "currency": "EUR"}}));
             assert_eq!(

@@ -6,11 +6,11 @@ use super::{
     world::{START_MS, World},
 };
 use crate::{
-    FulfillOrder, OrderView, ReturnOrder, UpdateOrder,
+    FulfillOrder, OrderView, UpdateOrder,
     fields::METADATA_BYTES_MAX,
     order::{
         self, Action, Adjustment, AdjustmentKind, FULFILLMENTS_MAX, FulfillmentStatus, Order, ParcelItem, PaymentTrack,
-        RETURNS_MAX, Refund, RefundOutcome, Rejection, Reply, Status,
+        RETURNS_MAX, Refund, RefundOutcome, Rejection, Reply, Status, staff_requests::ReturnBody,
     },
     payment::{self, Payment, RefundStatus},
     stock::{self, Leg, RETURNS_REMEMBERED, Restock, Stock},
@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 
 /// Σ returned ≤ Σ fulfilled ≤ ordered per SKU, Σ refunds ≤ the amount paid, and an order that has shipped
 /// is never compensated. Checked on every event of every order in a world.
-pub fn check(state: &order::State) {
+pub fn check(state: &order::OrderState) {
     let shipping = &state.shipping;
     for (at, leg) in state.reservations.iter().enumerate() {
         let (sent, back) = (shipping.fulfilled(at), shipping.returned(at));
@@ -76,7 +76,8 @@ fn fulfilled() -> World {
 
 fn statuses(world: &World) -> (Status, PaymentTrack, FulfillmentStatus) {
     let view = OrderView::of("ord_1", world.order("ord_1"), 1).expect("placed");
-    (view.status, view.payment_status, view.fulfillment_status)
+    let order::PaymentStatus::Track(payment) = view.payment_status else { panic!("nothing is due") };
+    (view.status, payment, view.fulfillment_status)
 }
 
 #[test]
@@ -207,10 +208,10 @@ fn returns_refund_their_share_of_tax_and_discounts_and_no_shipping() {
     let mut world = World::new();
     world.put_stock("apple", 10).expect("put");
     let line = |kind, amount| Adjustment { kind, name: None, amount };
-    let mut order = order_of(&[("apple", 3)]);
+    let mut order = new_order(&[("apple", 3)]);
     order.adjustments =
         vec![line(AdjustmentKind::Discount, 30), line(AdjustmentKind::Tax, 51), line(AdjustmentKind::Shipping, 400)];
-    let place = order::Command::Place(Box::new(order.validate().expect("valid")));
+    let place = order::Command::Place(Box::new(order));
     world.ask::<Order>("ord_1", &place).expect("placed");
     world.settle(Mood::Approve);
     assert_eq!(world.balance("ord_1").captured, 721);
@@ -258,7 +259,7 @@ fn a_sku_on_lines_of_different_prices_is_refunded_line_by_line() {
     world.put_stock("apple", 10).expect("put");
     let mut order = order_of(&[("apple", 2), ("apple", 2)]);
     order.items[0].unit_price = 300;
-    let place = order::Command::Place(Box::new(order.validate().expect("valid")));
+    let place = order.validate().expect("valid");
     world.ask::<Order>("ord_1", &place).expect("placed");
     world.settle(Mood::Approve);
     fulfill(&mut world, &[]).expect("confirmed");
@@ -277,7 +278,7 @@ fn what_cost_nothing_comes_back_without_a_refund() {
     world.put_stock("apple", 10).expect("put");
     let mut order = order_of(&[("apple", 1)]);
     order.items[0].unit_price = 0;
-    let place = order::Command::Place(Box::new(order.validate().expect("valid")));
+    let place = order.validate().expect("valid");
     world.ask::<Order>("ord_1", &place).expect("placed");
     world.settle(Mood::Approve);
     fulfill(&mut world, &[]).expect("confirmed");
@@ -296,7 +297,7 @@ fn a_refund_that_is_refused_needs_attention_and_is_tried_again_under_a_new_key()
     world.settle(Mood::Decline("account_closed"));
     let order = world.order("ord_1");
     assert_eq!((order.status, order.payment), (Status::NeedsAttention, PaymentTrack::Unknown));
-    assert_eq!(order.attention.as_deref(), Some("account_closed"));
+    assert_eq!(order.attention, Some("account_closed".into()));
     assert_eq!(statuses(&world).2, FulfillmentStatus::PartiallyReturned, "goods do not wait for money");
     assert_eq!(world.levels("apple").returned, 1);
     let more = refund(&mut world, Some(1)).expect_err("this one first");
@@ -407,7 +408,7 @@ fn what_comes_back_goes_to_those_who_wait() {
 const ITEM_BYTES_MAX: usize = 640 * 1024;
 
 /// The number of bytes that a command produces: its events, its effects, and the stored reply.
-fn weight(state: &order::State, command: order::Command) -> usize {
+fn weight(state: &order::OrderState, command: order::Command) -> usize {
     let context = Context { id: "ord_1", version: 1, now_ms: START_MS, random: 7 };
     match Order::decide(state, command, &context) {
         Decision::Accept { events, effects, reply } => {
@@ -436,8 +437,8 @@ fn the_largest_order_takes_its_fulfillments_and_returns_of_which_the_last_comple
     too_large.metadata.insert("y".into(), String::new());
     let wrong = too_large.validate().expect_err("a byte too many");
     assert_eq!(wrong.iter().map(|error| error.field.as_str()).collect::<Vec<_>>(), ["metadata"]);
-    let place = order::Command::Place(Box::new(largest.validate().expect("as large as may be")));
-    let placed = weight(&order::State::default(), place.clone());
+    let place = largest.validate().expect("as large as may be");
+    let placed = weight(&order::OrderState::default(), place.clone());
     // The item also contains the entity's key, the idempotency key and the fingerprint.
     assert!(placed + 1024 < ITEM_BYTES_MAX, "{placed} bytes");
     world.ask::<Order>("ord_1", &place).expect("placed");
@@ -514,8 +515,11 @@ fn bodies_name_every_wrong_field() {
     assert_eq!(wrong(r#"{"items": []}"#), ["items"]);
     let body = r#"{"items": [{"sku": " ", "quantity": 0}, {"sku": "x", "quantity": -1}], "tracking": ""}"#;
     assert_eq!(wrong(body), ["items[0].sku", "items[0].quantity", "items[1].quantity", "tracking"]);
-    let long = ReturnOrder { items: None, reason: Some("x".repeat(501)) };
+    let long: ReturnBody = serde_json::from_value(serde_json::json!({"reason": "x".repeat(501)})).expect("parses");
     assert_eq!(long.validate().expect_err("too long")[0].field, "reason");
-    let all = ReturnOrder::default().validate();
-    assert_eq!(all, Ok(order::Command::Return { items: Vec::new(), reason: None }));
+    let all = ReturnBody::default().validate();
+    assert_eq!(
+        all,
+        Ok(order::Command::ReturnWith { items: Vec::new(), reason: None, terms: order::ReturnTerms::USUAL })
+    );
 }

@@ -7,10 +7,7 @@ use super::{
     refunds::{account, exported_account},
     stripe::{Luck, Method, ORDER, PAYMENT, Shop},
 };
-use crate::{
-    Order, Payment,
-    order::{OrderState, Status},
-};
+use crate::{Order, Payment, order::Status};
 use proptest::{
     collection::vec,
     prelude::*,
@@ -86,7 +83,7 @@ fn take(shop: &mut Shop, step: Step) {
         Step::Reconcile => _ = shop.reconcile(),
         Step::Deliver(..) | Step::Webhook(..) | Step::WebhookLost(_) | Step::Refund(..) => {}
     }
-    let order = OrderState::of(shop.world.order(ORDER));
+    let order = shop.world.order(ORDER);
     assert_eq!(order.status == Status::NeedsAttention, !order.resolutions().is_empty(), "no way out: {order:?}");
 }
 

@@ -73,7 +73,7 @@ fn life() -> impl Strategy<Value = Vec<order::Command>> {
 }
 
 /// Sends the commands to an order and returns the states that it had.
-fn live(life: &[order::Command]) -> Vec<order::State> {
+fn live(life: &[order::Command]) -> Vec<order::OrderState> {
     let mut world = World::new();
     let place = order::Command::Place(Box::new(new_order(&LINES)));
     world.ask::<Order>("ord_1", &place).expect("placed");
@@ -84,7 +84,7 @@ fn live(life: &[order::Command]) -> Vec<order::State> {
         }
         world.advance(1);
     }
-    let mut states = vec![order::State::default()];
+    let mut states = vec![order::OrderState::default()];
     for event in &world.kit.events::<Order>("ord_1") {
         let mut next = states[states.len() - 1].clone();
         Order::evolve(&mut next, event);

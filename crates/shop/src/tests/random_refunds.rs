@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     Order,
-    order::{OrderForm, Status},
+    order::{Status, body::OrderBody},
     stock::sku,
 };
 use proptest::{collection::vec, prelude::*, sample::Index, test_runner::RngSeed};
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 const SKUS: [&str; 3] = ["book", "LAMP XL", "TEE-S/M"];
 
-pub fn orders() -> impl Strategy<Value = OrderForm> {
+pub fn orders() -> impl Strategy<Value = OrderBody> {
     let line = (prop::sample::select(&SKUS[..]), 1..4_u32, prop_oneof![1 => Just(0_i64), 6 => 1..5000_i64]);
     let adjustment =
         (prop::sample::select(&["shipping", "tax", "discount"][..]), 0..1500_i64, 0..4_usize, any::<Index>());
@@ -63,7 +63,7 @@ pub fn staff_requests() -> impl Strategy<Value = (&'static str, Value)> {
 fn close_books(world: &mut World) -> Result<(), TestCaseError> {
     world.run_to_the_end();
     if view(world).status == Status::NeedsAttention {
-        world.ask::<Order>("ord_1", &command("cancel", json!({}))).expect("a retry");
+        world.ask::<Order>("ord_1", &command("resolve", json!({"action": "retry"}))).expect("a retry");
         world.run_to_the_end();
     }
     prop_assert_eq!(world.verdict(), Ok(()));

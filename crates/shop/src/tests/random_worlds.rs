@@ -229,7 +229,7 @@ fn random_worlds_visit_every_status_the_saga_drives() {
         finish(&mut world, seed);
         assert_eq!(world.verdict(), Ok(()), "busy_world({seed}, 700)");
         for id in world.kit.states::<Order>().into_keys() {
-            let mut state = order::State::default();
+            let mut state = order::OrderState::default();
             for fact in &world.kit.events::<Order>(id) {
                 <Order as quorate_entity::Entity>::evolve(&mut state, fact);
                 visited.insert(state.status.name());

@@ -4,7 +4,8 @@ use super::{gateway::Mood, world::World};
 use crate::{
     Order, OrderView, RefundOrder, Stock,
     order::{
-        Command, FulfillOrder, OrderForm, RETURNS_MAX, Rejection, Status,
+        Command, FulfillOrder, RETURNS_MAX, Rejection, Status,
+        body::OrderBody,
         staff_requests::{CancelBody, CreditOrder, RecordPayment, ResolveOrder, ReturnBody},
     },
     stock::{self, Setting, Supply, Units, sku},
@@ -28,7 +29,7 @@ fn read<T: DeserializeOwned>(body: Value) -> T {
 }
 
 /// An order of lines `(sku, quantity, unit price)`.
-pub fn form(lines: &[(&str, u32, i64)], adjustments: Value) -> OrderForm {
+pub fn form(lines: &[(&str, u32, i64)], adjustments: Value) -> OrderBody {
     let items: Vec<_> =
         lines.iter().map(|(sku, n, price)| json!({"sku": sku, "quantity": n, "unit_price": price})).collect();
     read(json!({
@@ -38,7 +39,7 @@ pub fn form(lines: &[(&str, u32, i64)], adjustments: Value) -> OrderForm {
 }
 
 /// A world with one order, which is placed and not yet reserved.
-pub fn placed(order: OrderForm) -> World {
+pub fn placed(order: OrderBody) -> World {
     let mut world = stocked(order.items.iter().map(|item| item.sku.as_str()), ON_HAND);
     world.ask::<Order>(ID, &order.validate().expect("valid")).expect("placed");
     world
@@ -55,10 +56,10 @@ pub fn stocked<'a>(skus: impl IntoIterator<Item = &'a str>, on_hand: u64) -> Wor
 }
 
 /// The command for the body of a new order, with these members added.
-pub fn placement(order: &OrderForm, members: Value) -> Result<Command, Vec<crate::FieldError>> {
+pub fn placement(order: &OrderBody, members: Value) -> Result<Command, Vec<crate::FieldError>> {
     let mut body = json!(order);
     body.as_object_mut().expect("an object").extend(read::<serde_json::Map<_, _>>(members));
-    read::<crate::order::body::OrderBody>(body).validate()
+    read::<OrderBody>(body).validate()
 }
 
 pub fn euros(amount: i64) -> Value {
@@ -198,7 +199,7 @@ fn refunds_are_amounts_that_cards_can_take() {
         ("KWD", 14_885, 0, [14_885; 3]),
     ] {
         let order = form(&[("pen", 3, price)], json!([line("discount", discount, "")]));
-        let mut world = placed(OrderForm { currency: currency.into(), ..order });
+        let mut world = placed(OrderBody { currency: currency.into(), ..order });
         world.settle(Mood::Approve);
         act(&mut world, "ship", json!({})).expect("confirmed");
         assert_eq!([(); 3].map(|()| act(&mut world, "return", units("pen", 1))), expected.map(Ok));
@@ -309,7 +310,7 @@ fn count_of_the_shelf_includes_sold_units() {
 fn dispute_holds_an_order_until_it_is_won_or_acknowledged() {
     let dispute = |needs_attention| Command::DisputeChanged { needs_attention, reason: "disputed".into() };
     let mut world = paid(&[("mug", 1, 100)], json!([]));
-    for end in [dispute(false), command("cancel", json!({}))] {
+    for end in [dispute(false), command("resolve", json!({"action": "acknowledge"}))] {
         world.ask::<Order>(ID, &dispute(true)).expect("placed");
         assert_eq!(
             (view(&world).status, view(&world).attention.as_deref()),
@@ -318,6 +319,32 @@ fn dispute_holds_an_order_until_it_is_won_or_acknowledged() {
         world.ask::<Order>(ID, &end).expect("placed");
         assert_eq!((view(&world).status, view(&world).attention), (Status::Confirmed, None));
     }
+}
+
+#[test]
+fn cancel_of_a_disputed_order_is_refused_unless_it_is_strict() {
+    let mut world = paid(&[("mug", 1, 100)], json!([]));
+    let dispute = Command::DisputeChanged { needs_attention: true, reason: "disputed".into() };
+    world.ask::<Order>(ID, &dispute).expect("placed");
+    let disputed = view(&world);
+    for body in [json!({}), json!({"strict": false}), json!({"restock": true, "reason": "stolen card"})] {
+        let refused = act(&mut world, "cancel", body);
+        assert!(matches!(refused, Err(Rejection::IllegalTransition { from: Status::NeedsAttention, .. })));
+        assert_eq!(view(&world), disputed);
+    }
+    assert_eq!(act(&mut world, "cancel", json!({"strict": true})), Ok(100));
+    assert_eq!(view(&world).status, Status::Cancelled);
+}
+
+#[test]
+fn cancel_that_an_old_node_forwards_acknowledges_a_dispute() {
+    let mut world = paid(&[("mug", 1, 100)], json!([]));
+    let dispute = Command::DisputeChanged { needs_attention: true, reason: "disputed".into() };
+    let cancel = Command::CancelWith { items: Vec::new(), reason: "requested".into(), restock: true, strict: false };
+    for command in [dispute, cancel] {
+        world.ask::<Order>(ID, &command).expect("placed");
+    }
+    assert_eq!(view(&world).status, Status::Confirmed);
 }
 
 #[test]

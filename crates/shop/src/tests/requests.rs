@@ -1,11 +1,11 @@
 //! Validation of requests, field by field.
 
-use super::order_of;
+use super::{new_order, order_of};
 use crate::{
-    AdjustStock, CancelOrder, PlaceOrder, PutStock,
+    AdjustStock, PutStock,
     fields::FieldError,
     money::AMOUNT_MAX,
-    order::{self, RESERVATION_TTL_MS},
+    order::{self, RESERVATION_TTL_MS, body::OrderBody, staff_requests::CancelBody},
     stock::{Command, ON_HAND_MAX},
 };
 
@@ -16,7 +16,7 @@ fn wrong<T>(validated: Result<T, Vec<FieldError>>) -> Vec<String> {
 
 #[test]
 fn a_valid_order_passes_and_gets_the_default_ttl() {
-    let order = order_of(&[("apple", 2)]).validate().expect("valid");
+    let order = new_order(&[("apple", 2)]);
     assert_eq!((order.items.len(), order.reservation_ttl_ms), (1, RESERVATION_TTL_MS));
 }
 
@@ -25,7 +25,7 @@ fn every_wrong_field_is_named_at_once() {
     let body = r#"{"customer_id": "", "currency": "dollar", "payment_method": "pm_card_ok", "items": [
         {"sku": "apple", "quantity": 0, "unit_price": 5},
         {"sku": "a\tb", "quantity": -1, "unit_price": -5}], "metadata": {"": "x"}}"#;
-    let order: PlaceOrder = serde_json::from_str(body).expect("parses");
+    let order: OrderBody = serde_json::from_str(body).expect("parses");
     let expected = [
         "customer_id",
         "currency",
@@ -74,9 +74,9 @@ fn unknown_fields_are_refused_while_parsing() {
 
 #[test]
 fn a_cancel_needs_no_reason_but_bounds_it() {
-    let empty: CancelOrder = serde_json::from_str("{}").expect("parses");
-    assert_eq!(empty.validate(), Ok(order::Command::Cancel { reason: "requested".into() }));
-    let long = CancelOrder { reason: Some("x".repeat(501)) };
+    let empty: CancelBody = serde_json::from_str("{}").expect("parses");
+    assert_eq!(empty.validate(), Ok(order::Command::CancelItems { items: Vec::new(), reason: "requested".into() }));
+    let long: CancelBody = serde_json::from_value(serde_json::json!({"reason": "x".repeat(501)})).expect("parses");
     assert_eq!(wrong(long.validate()), ["reason"]);
 }
 

@@ -50,7 +50,7 @@ fn ended(world: &mut World, status: Status, code: &str) {
 fn an_order_is_reserved_authorized_and_confirmed() {
     let mut world = placed(&[("bread", 1), ("apple", 2), ("bread", 1)]);
     world.settle(Mood::Approve);
-    let mut state = order::State::default();
+    let mut state = order::OrderState::default();
     let mut seen = Vec::new();
     for event in &world.kit.events::<Order>("ord_1") {
         Order::evolve(&mut state, event);
@@ -408,10 +408,10 @@ fn views_have_the_fields_of_the_contract() {
         "reservations": [{"id": "res_1_1", "sku": "apple", "quantity": 2, "status": "committed",
             "expires_at": json["reservations"][0]["expires_at"]}],
         "fulfillments": [], "returns": [], "cancellations": [], "refunds": [], "payment_id": "pay_1", "backorder": false, "metadata": {}, "version": 5,
-        "created_at": "2027-01-15T08:00:00.069Z", "updated_at": "2027-01-15T08:00:00.069Z",
+        "created_at": "2027-01-15T08:00:00.069Z", "updated_at": "2027-01-15T08:00:00.069Z", "sandbox": true,
     });
     assert_eq!(json, expected);
-    assert_eq!(OrderView::of("ord_2", &order::State::default(), 0), None);
+    assert_eq!(OrderView::of("ord_2", &order::OrderState::default(), 0), None);
     let payment = PaymentView::of("pay_1", world.payment_of("ord_1"), 4).expect("exists");
     assert_eq!(payment.captured.map(|money| money.amount()), Some(200));
     assert_eq!(payment_id("ord_1"), payment.id);

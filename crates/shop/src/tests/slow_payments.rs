@@ -4,7 +4,7 @@ use super::{
     refunds::form,
     stripe::{Luck, Method, Shop},
 };
-use crate::order::{PaymentTrack, RESERVATION_TTL_MS, Status};
+use crate::order::{PaymentStatus, PaymentTrack, RESERVATION_TTL_MS, Status};
 use serde_json::json;
 
 const DAY_MS: u64 = 86_400_000;
@@ -16,7 +16,8 @@ fn waiting(method: Method) -> Shop {
 }
 
 fn shown(shop: &Shop) -> (Status, PaymentTrack) {
-    (shop.order().status, shop.order().payment_status)
+    let PaymentStatus::Track(payment) = shop.order().payment_status else { panic!("nothing is due") };
+    (shop.order().status, payment)
 }
 
 #[test]

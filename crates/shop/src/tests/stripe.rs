@@ -15,7 +15,7 @@ use crate::{
             records::{self, Refund, Source},
         },
     },
-    order::{self, OrderForm, Rejection},
+    order::{self, Rejection, body::OrderBody},
     payment::{self, History, Report},
     webhooks::events::apply,
 };
@@ -62,7 +62,7 @@ pub struct Shop {
 }
 
 impl Shop {
-    pub fn place(order: OrderForm, method: Method) -> Self {
+    pub fn place(order: OrderBody, method: Method) -> Self {
         let world = placed(order);
         let total = view(&world).total.amount();
         let intent = json!({"id": INTENT, "status": "requires_confirmation", "amount": total, "currency": "eur"});
@@ -93,7 +93,7 @@ impl Shop {
 
     /// The names of the webhook events that the order has announced.
     pub fn announced(&self) -> Vec<&'static str> {
-        let mut state = order::State::default();
+        let mut state = order::OrderState::default();
         self.world.kit.events::<Order>(ORDER).iter().filter_map(|event| apply::<Order>(&mut state, event)).collect()
     }
 

@@ -43,7 +43,7 @@ fn order_that_was_refunded_at_the_gateway_waits_for_staff() {
     for (route, body, status) in [
         ("resolve", json!({"action": "acknowledge"}), Status::Confirmed),
         ("resolve", json!({"action": "close"}), Status::Cancelled),
-        ("cancel", json!({}), Status::Cancelled),
+        ("cancel", json!({"strict": true}), Status::Cancelled),
     ] {
         let mut shop = refunded_in_full();
         act(&mut shop, route, body);

@@ -108,7 +108,7 @@ impl World {
         Ok(reply)
     }
 
-    pub fn order(&self, id: &str) -> &order::State {
+    pub fn order(&self, id: &str) -> &order::OrderState {
         self.kit.states::<Order>()[id]
     }
 
@@ -134,7 +134,7 @@ impl World {
         let mut returned: BTreeMap<Cow<str>, u64> = BTreeMap::new();
         for (id, state) in self.kit.states::<Order>() {
             self.order_verdict(id, state)?;
-            let stocked = order::OrderState::of(state).stocked().len();
+            let stocked = state.stocked().len();
             for (at, leg) in state.reservations[..stocked].iter().enumerate() {
                 let sku = stock::sku::entity_id(&leg.sku);
                 let restocked =
@@ -186,7 +186,7 @@ impl World {
         Ok(())
     }
 
-    fn order_verdict(&self, id: &str, state: &order::State) -> Result<(), String> {
+    fn order_verdict(&self, id: &str, state: &order::OrderState) -> Result<(), String> {
         use order::Status::*;
         let total = state.details.as_ref().map_or(0, |details| details.total.amount());
         let money = self.balance(id);
@@ -207,7 +207,7 @@ impl World {
     }
 }
 
-fn check_order(before: &order::State, event: &order::Event, after: &order::State) {
+fn check_order(before: &order::OrderState, event: &order::Event, after: &order::OrderState) {
     use order::Fact::{AttentionNeeded, CompensationStarted, Fulfilled, FulfillmentUndone, ReversalFailed};
     let (from, to) = (before.status, after.status);
     let is_allowed = match event.fact {

@@ -51,8 +51,8 @@ impl Entity for Announcement {
 pub async fn deliver(node: NodeHandle, copy: Arc<Copy>, notice: Notice) -> Result<(), TaskError> {
     let again = |why: &dyn std::fmt::Display| TaskError::Retry(why.to_string());
     let cluster = node.cluster().ok_or_else(|| again(&"the node has not started"))?;
-    let endpoints = copy::current(&copy, &cluster).await.map_err(|error| again(&error))?;
-    for endpoint in endpoints.iter() {
+    let known = copy::current(&copy, &cluster).await.map_err(|error| again(&error))?;
+    for endpoint in &known.endpoints {
         let wanted = || notice.events.iter().filter(|(_, kind)| endpoint.wants(kind)).map(|(number, _)| *number);
         let (Some(first), Some(last)) = (wanted().min(), wanted().max()) else { continue };
         let delivery = delivery::id(&endpoint.id, &notice.subject_type, &notice.subject_id);

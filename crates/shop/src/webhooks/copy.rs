@@ -11,7 +11,7 @@
 use super::{
     COPY_VALID,
     delivery::Never,
-    endpoints::{ALL, Endpoint, Endpoints},
+    endpoints::{ALL, Endpoints, State},
 };
 use parking_lot::RwLock;
 use quorate_entity::{Codec, Context, Decision, Entity};
@@ -38,17 +38,17 @@ pub struct Copy {
 }
 
 struct Known {
-    endpoints: Arc<Vec<Endpoint>>,
+    state: Arc<State>,
     until: Instant,
 }
 
 impl Copy {
     /// `None` if there is no copy, or if it is too old to use.
-    pub fn get(&self) -> Option<Arc<Vec<Endpoint>>> {
+    pub fn get(&self) -> Option<Arc<State>> {
         let known = self.known.read();
         let known = known.as_ref().filter(|known| Instant::now() < known.until)?;
-        let is_from_before = |restored_at| known.endpoints.is_empty() && known.until <= restored_at + COPY_VALID;
-        (!self.restored_at.read().is_some_and(is_from_before)).then(|| known.endpoints.clone())
+        let is_from_before = |restored_at| known.state.endpoints.is_empty() && known.until <= restored_at + COPY_VALID;
+        (!self.restored_at.read().is_some_and(is_from_before)).then(|| known.state.clone())
     }
 
     /// Notes that the cluster may have been restored since the copy was confirmed.
@@ -56,18 +56,18 @@ impl Copy {
         *self.restored_at.write() = Some(Instant::now());
     }
 
-    pub(super) fn set(&self, endpoints: Vec<Endpoint>, until: Instant) {
-        *self.known.write() = Some(Known { endpoints: Arc::new(endpoints), until });
+    pub(super) fn set(&self, state: State, until: Instant) {
+        *self.known.write() = Some(Known { state: Arc::new(state), until });
     }
 }
 
 /// The copy, or the owner's state if the copy is not valid.
-pub async fn current(copy: &Copy, cluster: &Cluster) -> Result<Arc<Vec<Endpoint>>, Unavailable> {
+pub async fn current(copy: &Copy, cluster: &Cluster) -> Result<Arc<State>, Unavailable> {
     match copy.get() {
-        Some(endpoints) => Ok(endpoints),
+        Some(state) => Ok(state),
         None => {
             let found = cluster.entity::<Endpoints>(ALL).state(Consistency::Linearizable).await?;
-            Ok(Arc::new(found.state.endpoints))
+            Ok(Arc::new(found.state))
         }
     }
 }
@@ -103,7 +103,7 @@ async fn follow(cluster: &Cluster, copy: &Copy, seen: Option<u64>) -> Result<u64
         Some(version) => entity.changed(version, CONFIRM_EVERY).await?,
         None => entity.state(Consistency::Linearizable).await?,
     };
-    copy.set(found.state.endpoints, asked + COPY_VALID);
+    copy.set(found.state, asked + COPY_VALID);
     Ok(found.version)
 }
 
@@ -167,9 +167,9 @@ mod tests {
     async fn a_copy_that_was_not_confirmed_for_long_does_not_count() {
         let copy = Copy::default();
         assert!(copy.get().is_none(), "not there yet");
-        copy.set(Vec::new(), Instant::now() + COPY_VALID);
-        assert_eq!(copy.get().as_deref(), Some(&Vec::new()));
-        copy.set(Vec::new(), Instant::now());
+        copy.set(State::default(), Instant::now() + COPY_VALID);
+        assert_eq!(copy.get().as_deref(), Some(&State::default()));
+        copy.set(State::default(), Instant::now());
         assert!(copy.get().is_none(), "too old");
     }
 
@@ -177,9 +177,9 @@ mod tests {
     async fn copy_without_endpoints_from_before_a_restore_does_not_count() {
         let (copy, asked) = (Copy::default(), Instant::now());
         copy.note_restore();
-        copy.set(Vec::new(), asked + COPY_VALID);
+        copy.set(State::default(), asked + COPY_VALID);
         assert!(copy.get().is_none());
-        copy.set(Vec::new(), Instant::now() + Duration::from_millis(1) + COPY_VALID);
+        copy.set(State::default(), Instant::now() + Duration::from_millis(1) + COPY_VALID);
         assert!(copy.get().is_some());
     }
 

@@ -88,9 +88,9 @@ impl Announced for Order {
             .collect()
     }
 
-    fn mark(state: &order::State) -> Mark {
+    fn mark(state: &order::OrderState) -> Mark {
         let goods = match state.status {
-            order::Status::NeedsAttention => order::OrderState::of(state).goods_status(),
+            order::Status::NeedsAttention => state.goods_status(),
             status => status,
         };
         Mark { exists: state.details.is_some(), status: state.status.name(), goods: Some(goods) }
@@ -120,20 +120,20 @@ impl Announced for Order {
         Some(status.name())
     }
 
-    fn is_silent(before: &order::State, event: &order::Event) -> bool {
+    fn is_silent(before: &order::OrderState, event: &order::Event) -> bool {
         use order::Fact;
         match (&event.fact, &before.details) {
             (Fact::Updated { contact, .. }, Some(details)) => {
                 contact.shipping_address == details.contact.shipping_address
             }
             (Fact::PaymentRecorded { .. } | Fact::Credited { .. } | Fact::DueLowered { .. }, _) => {
-                !order::OrderState::of(before).becomes_paid_by(&event.fact)
+                !before.becomes_paid_by(&event.fact)
             }
             _ => false,
         }
     }
 
-    fn view(id: &str, state: &order::State, version: u64) -> Option<Value> {
+    fn view(id: &str, state: &order::OrderState, version: u64) -> Option<Value> {
         shown(OrderView::of(id, state, version))
     }
 

@@ -14,6 +14,7 @@
 //! - `delivery`, one per endpoint and subject, has the subject's events sent one after the other, in
 //!   order. `sender` reads them from the subject's history.
 //! - `announcement` is for an owner whose copy is missing or too old: it looks up the endpoints later.
+//! - `destination` keeps requests out of the node's own network, and `suspension` stops them after a restore.
 //!
 //! Guarantees: an event is sent at least once, always under the same id. For one subject and one
 //! endpoint, no event is sent before the previous one was accepted or discarded. Each endpoint has its
@@ -24,6 +25,7 @@ pub mod announcement;
 pub(crate) mod copy;
 #[doc(hidden)]
 pub mod delivery;
+mod destination;
 pub mod endpoints;
 pub(crate) mod events;
 mod refusal;
@@ -31,6 +33,7 @@ pub(crate) mod request;
 pub(crate) mod routes;
 pub mod secret;
 pub(crate) mod sender;
+mod suspension;
 pub(crate) mod tap;
 pub mod view;
 mod waiting;
@@ -86,6 +89,7 @@ fn on_node(node: &mut Extension<'_>, trust: &Trust) {
     let sender = Arc::new(Sender::new(node.node(), copy.clone(), trust.clone()));
     for slot in 0..ENDPOINTS_MAX {
         let sender = sender.clone();
+        node.shared_settings().suspend_after_restore(&delivery::handler(slot));
         node.task_handler(&delivery::handler(slot), move |_, round| {
             let sender = sender.clone();
             async move { sender.send(round).await }
@@ -102,6 +106,8 @@ fn on_node(node: &mut Extension<'_>, trust: &Trust) {
         }
         async {}
     });
+    let trust = trust.clone();
+    node.service(move |cluster| async move { destination::configure(&cluster, trust) });
     node.restarting_service(move |cluster| copy::watch(cluster, copy.clone()));
 }
 

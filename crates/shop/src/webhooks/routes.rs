@@ -5,14 +5,16 @@
 
 use crate::{
     Order, Payment, Reservation,
-    openapi::{ConsistencyParam, DeliveryFilters, ProblemResponse, WriteHeaders},
+    openapi::{ConsistencyParam, DeliveryFilters, KeyHeader, ProblemResponse, WriteHeaders},
     problem::invalid,
     webhooks::{
         ALL, CreateEndpoint, DeletedEndpoint, DeliveryView, Endpoint, EndpointView, Endpoints, RotateSecret,
         SendEvents, UpdateEndpoint, copy,
         delivery::{self, Delivery},
+        destination,
         endpoints::{Command, Rejection, Reply, What},
         secret::Secret,
+        suspension::{self, Suspended},
         view::DeliveryStatus,
         waiting,
     },
@@ -25,6 +27,7 @@ use axum::{
 use quorate_entity::{Condition, Entity, newest_first};
 use quorate_http::{
     Api, Routes,
+    change::OptionalChange,
     conditions::Conditions,
     extract::{Json, Nothing, OptionalJson, Params, entity_id},
     headers::APPLIED_INDEX,
@@ -35,7 +38,10 @@ use quorate_http::{
     resource::add_location,
     routes,
 };
-use quorate_runtime::cluster::{Answer, AskError, AskOptions, Consistency, Listing, Receipt, Unavailable};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{Answer, AskError, AskOptions, Consistency, Listing, Receipt, Unavailable},
+};
 use serde_json::json;
 
 const NAMED: &str = "webhook endpoint";
@@ -45,7 +51,7 @@ const LIMIT_DEFAULT: u64 = 20;
 const CONDITION_ATTEMPTS_MAX: usize = 32;
 
 pub fn routes() -> Routes {
-    routes![create, update, rotate_secret, send, deliveries, delete, read, list]
+    routes![create, update, rotate_secret, send, deliveries, delete, read, list, resume]
 }
 
 /// Register an endpoint, which receives events from now on.
@@ -70,7 +76,14 @@ pub async fn create(
     body: Json<CreateEndpoint>,
 ) -> Result<Response, Problem> {
     let settings = body.value.validate().map_err(invalid)?;
-    let what = What::Create { settings, secret: Secret::random() };
+    destination::check(&api.cluster, &settings.url).await?;
+    suspension::resume_free_slots(&api.cluster).await?;
+    let secret = Secret::random();
+    let what = if api.cluster.supports(Feature::GuardedWebhooks) {
+        What::CreateGuarded { settings, secret }
+    } else {
+        What::Create { settings, secret }
+    };
     let changed = change(&api, random_id("we_"), &uri, what, &conditions, &body.bytes).await?;
     let mut response = changed.written(StatusCode::CREATED, EndpointView::with_secret);
     add_location(&mut response, ROUTE, &changed.endpoint.id);
@@ -100,14 +113,24 @@ pub async fn update(
     conditions: Conditions,
     body: Json<UpdateEndpoint>,
 ) -> Result<Response, Problem> {
-    let (changes, id) = (body.value.validate().map_err(invalid)?, entity_id(NAMED, id)?);
-    if changes.enabled == Some(true) {
+    let (mut changes, id) = (body.value.validate().map_err(invalid)?, entity_id(NAMED, id)?);
+    if changes.enabled == Some(true) || changes.url.is_some() {
         let endpoints = api.cluster.entity::<Endpoints>(ALL).state(Consistency::Linearizable).await?.state;
-        if endpoints.find(&id).is_some_and(|endpoint| !endpoint.enabled) {
+        let known = endpoints.find(&id);
+        // The same URL is no change, so it stays exempt from the rule on addresses if it was.
+        if let Some(url) = changes.url.take()
+            && known.is_none_or(|endpoint| endpoint.url != url)
+        {
+            destination::check(&api.cluster, &url).await?;
+            changes.url = Some(url);
+        }
+        if changes.enabled == Some(true) && known.is_some_and(|endpoint| !endpoint.enabled) {
             waiting::drop_all(&api.cluster, &id).await?;
         }
     }
-    let changed = change(&api, id, &uri, What::Update(changes), &conditions, &body.bytes).await?;
+    let guards = changes.url.is_some() && api.cluster.supports(Feature::GuardedWebhooks);
+    let what = if guards { What::UpdateGuarded(changes) } else { What::Update(changes) };
+    let changed = change(&api, id, &uri, what, &conditions, &body.bytes).await?;
     Ok(changed.written(StatusCode::OK, EndpointView::of))
 }
 
@@ -248,6 +271,10 @@ pub async fn delete(
 ) -> Result<Response, Problem> {
     let id = entity_id(NAMED, id)?;
     let answer = write(&api, &id, &uri, What::Delete, &conditions, &body.bytes).await?;
+    // The endpoint is deleted in any case. The next new endpoint tries this again.
+    if let Err(error) = suspension::resume_free_slots(&api.cluster).await {
+        tracing::warn!(%id, %error, "the jobs of a deleted webhook endpoint stay suspended");
+    }
     Ok(reply::deleted(&DeletedEndpoint { id, deleted: true }, answer.replayed, answer.receipt))
 }
 
@@ -273,7 +300,8 @@ pub async fn read(
     let found = api.cluster.entity::<Endpoints>(ALL).state(consistency).await?;
     let endpoint = found.state.find(&id).ok_or_else(|| Problem::not_found(NAMED, &id))?;
     let (version, applied_index) = (endpoint.version, found.applied_index);
-    Ok(Read { request: &request, consistency, version, applied_index }.respond(&EndpointView::of(endpoint)))
+    let view = Suspended::read(&api.cluster, consistency).await.view(endpoint);
+    Ok(Read { request: &request, consistency, version, applied_index }.respond(&view))
 }
 
 /// List all endpoints, oldest first. There are few, so one page holds them.
@@ -289,12 +317,36 @@ pub async fn read(
 pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Response, Problem> {
     let consistency = only_consistency(&uri)?;
     let found = api.cluster.entity::<Endpoints>(ALL).state(consistency).await?;
-    let data = found.state.endpoints.iter().map(EndpointView::of).collect();
+    let suspended = Suspended::read(&api.cluster, consistency).await;
+    let data = found.state.endpoints.iter().map(|endpoint| suspended.view(endpoint)).collect();
     let mut response = axum::Json(List { data, has_more: false }).into_response();
     if consistency == Consistency::Local {
         response.headers_mut().insert(APPLIED_INDEX, HeaderValue::from(found.applied_index));
     }
     Ok(response)
+}
+
+/// Resume a webhook endpoint that a restore has suspended.
+///
+/// It then gets the events that have waited, in order. Resuming an endpoint that is not suspended changes nothing.
+#[utoipa::path(
+    delete, operation_id = "resume_webhook_endpoint", path = "/admin/v1/webhook_endpoints/{id}/suspension",
+    tag = "administration", params(("id" = String, Path), KeyHeader),
+    responses(
+        (status = 200, description = "The endpoint", body = EndpointView),
+        (status = 404, response = ProblemResponse), (status = 503, response = ProblemResponse),
+    )
+)]
+pub async fn resume(
+    State(api): State<Api>,
+    Path(id): Path<String>,
+    _change: OptionalChange<Nothing>,
+) -> Result<axum::Json<EndpointView>, Problem> {
+    let id = entity_id(NAMED, id)?;
+    let endpoints = api.cluster.entity::<Endpoints>(ALL).state(Consistency::Linearizable).await?.state;
+    let endpoint = endpoints.find(&id).ok_or_else(|| Problem::not_found(NAMED, &id))?;
+    api.cluster.resume_handler(&delivery::handler(endpoint.slot)).await?;
+    Ok(axum::Json(EndpointView::of(endpoint)))
 }
 
 fn only_consistency(uri: &Uri) -> Result<Consistency, Problem> {
@@ -307,6 +359,7 @@ fn only_consistency(uri: &Uri) -> Result<Consistency, Problem> {
 /// The result of a change.
 struct Changed {
     endpoint: Endpoint,
+    suspended: bool,
     /// True if the change had already been made.
     replayed: bool,
     receipt: Option<Receipt>,
@@ -314,7 +367,8 @@ struct Changed {
 
 impl Changed {
     fn written(&self, status: StatusCode, view: impl Fn(&Endpoint) -> EndpointView) -> Response {
-        let written = reply::written(status, &view(&self.endpoint), self.endpoint.version, self.replayed);
+        let view = EndpointView { suspended: self.suspended, ..view(&self.endpoint) };
+        let written = reply::written(status, &view, self.endpoint.version, self.replayed);
         reply::with_receipt(written, self.receipt)
     }
 }
@@ -330,7 +384,10 @@ async fn change(
 ) -> Result<Changed, Problem> {
     let Answer { reply, replayed, receipt, .. } = write(api, &id, uri, what, conditions, body).await?;
     match reply {
-        Reply::Endpoint(endpoint) => Ok(Changed { endpoint: *endpoint, replayed, receipt }),
+        Reply::Endpoint(endpoint) => {
+            let suspended = Suspended::read(&api.cluster, Consistency::Linearizable).await.has(&endpoint);
+            Ok(Changed { endpoint: *endpoint, suspended, replayed, receipt })
+        }
         Reply::Deleted => {
             tracing::error!(%id, "the endpoints answered a change without the endpoint");
             Err(Problem::new(Code::Internal, "the webhook endpoint gave no answer"))

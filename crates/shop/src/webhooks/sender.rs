@@ -3,6 +3,7 @@
 use super::{
     copy::{self, Copy},
     delivery::{self, Delivery, Progress, Round},
+    destination,
     endpoints::Endpoint,
     events::{self, Announced, TEST, type_of},
     refusal::{Carried, Refusal},
@@ -20,7 +21,10 @@ use quorate_runtime::{
     Cluster,
     cluster::{Consistency, NodeHandle, Recorded, TaskError},
 };
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 use tokio::time::Instant;
 
 /// Time until the status of an answer, including the connection.
@@ -34,8 +38,18 @@ const PAGE: usize = 500;
 pub struct Sender {
     node: NodeHandle,
     copy: Arc<Copy>,
-    client: Client,
+    trust: Trust,
+    /// For the endpoints that may have any address. The two clients share no connection.
+    unguarded: Client,
+    /// `None` inside if this node has no rule on addresses. That is known only after its start.
+    guarded: OnceLock<Option<Client>>,
     carried: Carried,
+}
+
+/// An endpoint as it is at the time of a request.
+struct Target {
+    endpoint: Endpoint,
+    is_guarded: bool,
 }
 
 /// An event that is being sent.
@@ -46,7 +60,7 @@ struct Message {
 
 impl Sender {
     pub fn new(node: NodeHandle, copy: Arc<Copy>, trust: Trust) -> Self {
-        Self { node, copy, client: Client::new(trust, REQUEST_TIMEOUT), carried: Carried::default() }
+        Self { node, copy, unguarded: new_client(&trust), guarded: OnceLock::new(), trust, carried: Carried::default() }
     }
 
     /// # Errors
@@ -66,10 +80,10 @@ impl Sender {
 
     /// Sends a test event once: somebody is waiting for the result.
     async fn send_test(&self, cluster: &Cluster, round: &Round) -> Result<Progress, TaskError> {
-        let Some(endpoint) = self.endpoint(cluster, round, &mut None).await? else { return Ok(Progress::Stopped) };
+        let Some(target) = self.target(cluster, round, &mut None).await? else { return Ok(Progress::Stopped) };
         let (id, now_ms) = (format!("evt_test_{}", round.subject_id), cluster.now_ms());
-        let body = events::test_body(&id, now_ms, &endpoint);
-        Ok(match self.post(&endpoint, Message { id, body }, cluster).await {
+        let body = events::test_body(&id, now_ms, &target.endpoint);
+        Ok(match self.post(&target, Message { id, body }, cluster).await {
             Ok(()) => Progress::Reached { reached: 1, sent_from: None, sent: vec![events::TEST_TYPE.to_owned()] },
             Err(refusal) => Progress::TestFailed { error: refusal.why },
         })
@@ -91,9 +105,10 @@ impl Sender {
                 continue;
             }
             // Look it up for every event: it may have been disabled meanwhile.
-            let Some(endpoint) = self.endpoint(cluster, round, &mut checked_since).await? else {
+            let Some(target) = self.target(cluster, round, &mut checked_since).await? else {
                 return Ok(Progress::Stopped);
             };
+            let endpoint = &target.endpoint;
             if let Some(word) = word.filter(|word| endpoint.wants(&type_of::<E>(word))) {
                 if recorded.sequence < round.from && recorded.at_ms < endpoint.since_ms {
                     too_old = true;
@@ -109,7 +124,7 @@ impl Sender {
                         }
                         let message = message::<E>(&round.subject_id, word, &recorded, &state)?;
                         let id = message.id.clone();
-                        match self.post(&endpoint, message, cluster).await {
+                        match self.post(&target, message, cluster).await {
                             Ok(()) => sent.push(type_of::<E>(word)),
                             Err(refusal) if moved => {
                                 self.carried.put(&endpoint.id, id, refusal);
@@ -131,39 +146,39 @@ impl Sender {
 
     /// The endpoint, if it still exists, is enabled, and has not dropped the round. `checked_since` is the endpoint's
     /// `since_ms` at the last call for this round: the endpoint may be disabled and enabled between two calls.
-    async fn endpoint(
+    async fn target(
         &self,
         cluster: &Cluster,
         round: &Round,
         checked_since: &mut Option<u64>,
-    ) -> Result<Option<Endpoint>, TaskError> {
-        let endpoints = copy::current(&self.copy, cluster).await.map_err(again)?;
-        let found = endpoints.iter().find(|endpoint| endpoint.id == round.endpoint && endpoint.enabled);
+    ) -> Result<Option<Target>, TaskError> {
+        let known = copy::current(&self.copy, cluster).await.map_err(again)?;
+        let found = known.endpoints.iter().find(|endpoint| endpoint.id == round.endpoint && endpoint.enabled);
         let Some(endpoint) = found else { return Ok(None) };
         let before = checked_since.replace(endpoint.since_ms).unwrap_or(endpoint.created_at_ms);
         if endpoint.since_ms != before && is_dropped(cluster, round).await? {
             return Ok(None);
         }
-        Ok(Some(endpoint.clone()))
+        Ok(Some(Target { endpoint: endpoint.clone(), is_guarded: known.guarded.contains(&endpoint.id) }))
     }
 
-    async fn post(&self, endpoint: &Endpoint, message: Message, cluster: &Cluster) -> Result<(), Refusal> {
-        if let Some(refusal) = self.carried.take(&endpoint.id, &message.id) {
+    async fn post(&self, target: &Target, message: Message, cluster: &Cluster) -> Result<(), Refusal> {
+        if let Some(refusal) = self.carried.take(&target.endpoint.id, &message.id) {
             return Err(refusal);
         }
         let begun = Instant::now();
-        let sent = self.exchange(endpoint, message, cluster).await;
+        let sent = self.exchange(target, message, cluster).await;
         let outcome = if sent.is_ok() { "delivered" } else { "failed" };
         metrics::counter!("quorate_webhook_requests_total", "outcome" => outcome).increment(1);
         metrics::histogram!("quorate_webhook_seconds").record(begun.elapsed().as_secs_f64());
         sent
     }
 
-    async fn exchange(&self, endpoint: &Endpoint, message: Message, cluster: &Cluster) -> Result<(), Refusal> {
+    async fn exchange(&self, target: &Target, message: Message, cluster: &Cluster) -> Result<(), Refusal> {
         let (Message { id, body }, now_ms) = (message, cluster.now_ms());
         let timestamp = now_ms / 1000;
-        let signature = signatures(endpoint.secrets_at(now_ms), &id, timestamp, &body);
-        let request = Request::post(&endpoint.url)
+        let signature = signatures(target.endpoint.secrets_at(now_ms), &id, timestamp, &body);
+        let request = Request::post(&target.endpoint.url)
             .header(header::CONTENT_TYPE, "application/json")
             .header(header::USER_AGENT, concat!("quorate/", env!("CARGO_PKG_VERSION")))
             .header("webhook-id", id)
@@ -171,12 +186,24 @@ impl Sender {
             .header("webhook-signature", signature)
             .body(Bytes::from(body))
             .map_err(|error| Refusal::without_answer(format!("cannot be sent: {error}")))?;
-        match self.client.send_for_head(request, REQUEST_TIMEOUT).await {
+        match self.client(target, cluster).send_for_head(request, REQUEST_TIMEOUT).await {
             Ok((status, _)) if status.is_success() => Ok(()),
             Ok((status, headers)) => Err(Refusal::of_answer(status, &headers, cluster.now_ms())),
             Err(error) => Err(Refusal::without_answer(error.to_string())),
         }
     }
+
+    fn client(&self, target: &Target, cluster: &Cluster) -> &Client {
+        let create = || Some(new_client(&self.trust).with_guard(destination::guard(cluster, &self.trust)?));
+        match self.guarded.get_or_init(create) {
+            Some(guarded) if target.is_guarded => guarded,
+            _ => &self.unguarded,
+        }
+    }
+}
+
+fn new_client(trust: &Trust) -> Client {
+    Client::new(trust.clone(), REQUEST_TIMEOUT).with_proxies()
 }
 
 /// True if the round was ended before its endpoint was enabled again: see `waiting::drop_all`.

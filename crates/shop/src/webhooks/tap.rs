@@ -24,14 +24,14 @@ impl Announcer {
 impl<E: Announced> Tap<E> for Announcer {
     fn effects(&self, decided: &Tapped<'_, E>) -> Vec<Effect> {
         let known = self.copy.get();
-        if known.as_ref().is_some_and(|endpoints| !endpoints.iter().any(|endpoint| endpoint.enabled)) {
+        if known.as_ref().is_some_and(|known| !known.endpoints.iter().any(|endpoint| endpoint.enabled)) {
             return Vec::new();
         }
         let (subject, events) = (decided.context.id, announced(decided));
         if events.is_empty() {
             return Vec::new();
         }
-        let Some(endpoints) = known else {
+        let Some(known) = known else {
             let id = format!("{}:{subject}", E::TYPE);
             let notice = Notice { subject_type: E::TYPE.to_owned(), subject_id: subject.to_owned(), events };
             return vec![Effect::tell::<Announcement>(id, &notice)];
@@ -43,7 +43,7 @@ impl<E: Announced> Tap<E> for Announcer {
             let command = delivery::Command::Poke { first, last, slot: endpoint.slot };
             Some(Effect::tell::<Delivery>(delivery::id(&endpoint.id, E::TYPE, subject), &command))
         };
-        endpoints.iter().filter_map(poke).collect()
+        known.endpoints.iter().filter_map(poke).collect()
     }
 }
 
@@ -61,7 +61,8 @@ fn announced<E: Announced>(decided: &Tapped<'_, E>) -> Vec<(u64, String)> {
 mod tests {
     use super::*;
     use crate::{
-        Order, PlaceOrder, order,
+        Order,
+        order::{self, body::OrderBody},
         webhooks::{
             COPY_VALID,
             endpoints::{Command, Endpoints, Settings, State, What},
@@ -74,7 +75,7 @@ mod tests {
 
     const CONTEXT: Context<'_> = Context { id: "ord_1", version: 0, now_ms: 1, random: 1 };
 
-    fn endpoints(patterns: &[&str]) -> Vec<crate::webhooks::Endpoint> {
+    fn endpoints(patterns: &[&str]) -> State {
         let mut state = State::default();
         for (number, pattern) in patterns.iter().enumerate() {
             let settings = Settings {
@@ -90,16 +91,16 @@ mod tests {
             };
             events.iter().for_each(|event| Endpoints::evolve(&mut state, event));
         }
-        state.endpoints
+        state
     }
 
     /// The endpoints that are notified when an order is placed, given the endpoints that the node knows.
     fn told(known: Option<&[&str]>) -> Vec<String> {
         let body = json!({"customer_id": "c", "currency": "USD", "payment_method": "pm",
             "items": [{"sku": "mug", "quantity": 1, "unit_price": 1}]});
-        let place: PlaceOrder = serde_json::from_value(body).expect("an order");
-        let command = order::Command::Place(Box::new(place.validate().expect("valid")));
-        let state = order::State::default();
+        let place: OrderBody = serde_json::from_value(body).expect("an order");
+        let command = place.validate().expect("valid");
+        let state = order::OrderState::default();
         let Decision::Accept { events, .. } = Order::decide(&state, command, &CONTEXT) else { panic!("placed") };
         let copy = Arc::new(Copy::default());
         if let Some(patterns) = known {

@@ -22,6 +22,10 @@ pub struct EndpointView {
     /// A `disabled` endpoint receives no events.
     #[schema(inline)]
     pub status: Status,
+    /// True from a restore until an operator resumes the endpoint. Its events wait meanwhile. It does not change `version`.
+    #[serde(default)]
+    #[schema(required)]
+    pub suspended: bool,
     /// Only in the response to the request that created the secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw")]
@@ -112,7 +116,7 @@ impl DeliveryView {
 }
 
 impl EndpointView {
-    /// The view without the secret.
+    /// The view without the secret, of an endpoint that is not suspended.
     pub fn of(endpoint: &Endpoint) -> Self {
         Self {
             id: endpoint.id.clone(),
@@ -120,6 +124,7 @@ impl EndpointView {
             enabled_events: endpoint.enabled_events.clone(),
             description: endpoint.description.clone(),
             status: if endpoint.enabled { Status::Enabled } else { Status::Disabled },
+            suspended: false,
             secret: None,
             old_secrets_expire_at: endpoint.old_secrets.iter().map(|old| rfc3339(old.until_ms)).collect(),
             version: endpoint.version,

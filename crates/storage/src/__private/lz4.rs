@@ -10,8 +10,6 @@ use crate::journal::record::u16_at;
 use lz4::block::{compress_bound, compress_to_buffer, decompress_to_buffer};
 use std::{cell::RefCell, ops::Range};
 
-/// The first format of a data directory that has frames.
-pub const FORMAT: u16 = 4;
 const MAGIC: &[u8; 4] = b"QLZ4";
 const HEAD_BYTES: usize = 8;
 /// Smaller data repeats too little. Larger data would delay the other work of its thread.

@@ -1,4 +1,4 @@
-//! Copies all cells into a new database, which then replaces the old one. sled has no other way to get rid of old values.
+//! Copies all cells into a new database, which then [replaces](crate::sled_copy) the old one.
 //!
 //! ```text
 //! sled.new/: copy, copy, … ─▶ sync ─▶ exchange the names of both directories ─▶ delete sled.new/
@@ -6,20 +6,17 @@
 //!       writes to copied cells
 //! ```
 //!
-//! The exchange is atomic, so `sled/` is always complete, and `sled.new/` can always be deleted. The new database stays
-//! open although its path changes: after it is opened, sled needs the path only for large pages, and there are none.
+//! The new database stays open although its path changes: after it is opened, sled needs the path only for large pages,
+//! and there are none.
 
 use super::{cells::Cells, redo::RedoFile, writer::open_pairs};
 use crate::{
-    Error, access, journal::engine::failed, recover::SLED_FILE, set_aside::delete_dir, state_engine::mark_sled,
+    Error,
+    recover::SLED_FILE,
+    sled_copy::{self, refused},
+    state_engine::mark_sled,
 };
-use rustix::fs::{CWD, RenameFlags, renameat_with};
-use std::{
-    fmt::Display,
-    fs::{self, File},
-    io,
-    path::{Path, PathBuf},
-};
+use std::{fs::File, path::Path};
 
 /// Bytes that one step copies. Writes wait meanwhile.
 const STEP_BYTES: usize = 1 << 20;
@@ -39,9 +36,8 @@ pub(super) struct Rewrite {
 impl Rewrite {
     /// Creates an empty database beside the one in `old`.
     pub fn begin(old: &Path, cache_bytes_max: u64) -> Result<Self, Error> {
-        let dir = new_dir(old);
-        let created = delete_dir(&dir).and_then(|()| access::create_data_dir(&dir)).and_then(|()| mark_sled(&dir));
-        created.map_err(refused)?;
+        let dir = sled_copy::create(old)?;
+        mark_sled(&dir).map_err(refused)?;
         let (db, tree) = open_pairs(&dir, cache_bytes_max).map_err(refused)?;
         let file = File::open(dir.join(SLED_FILE)).map_err(refused)?;
         let (redo, _) = RedoFile::open(&dir).map_err(refused)?;
@@ -77,37 +73,4 @@ impl Rewrite {
         self.file.sync_data().map_err(refused)?;
         Ok(is_complete)
     }
-
-    /// Durably gives the complete copy the name `old`.
-    pub fn take_place_of(&self, old: &Path) -> Result<(), Error> {
-        let dir = new_dir(old);
-        settle(&dir).map_err(refused)?;
-        renameat_with(CWD, dir.as_path(), CWD, old, RenameFlags::EXCHANGE).map_err(refused)?;
-        // It is unknown which database a restart would find, so nothing may be written to either.
-        let parent = old.parent().unwrap_or(old);
-        File::open(parent).and_then(|parent| parent.sync_all()).map_err(|e| failed("a sync of the data directory", e))
-    }
-}
-
-/// Deletes an unfinished copy of the database in `dir`, or the database that a copy has replaced.
-pub(super) fn delete_leftover(dir: &Path) -> io::Result<()> {
-    delete_dir(&new_dir(dir))
-}
-
-pub(super) fn refused(error: impl Display) -> Error {
-    Error::Refused { detail: format!("the state cannot be rewritten: {error}") }
-}
-
-fn new_dir(old: &Path) -> PathBuf {
-    old.with_extension("new")
-}
-
-/// Makes the files of a directory durable, and restricts them to their owner.
-fn settle(dir: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(dir)? {
-        let path = entry?.path();
-        access::restrict(&path)?;
-        File::open(path)?.sync_all()?;
-    }
-    File::open(dir)?.sync_all()
 }

@@ -8,7 +8,7 @@ use super::{
     Layer, SledState,
     cells::{self, Cells, Root},
     redo::{Record, RedoFile},
-    rewrite::{self, Rewrite},
+    rewrite::Rewrite,
 };
 use crate::{
     Done, Error,
@@ -17,6 +17,7 @@ use crate::{
     pipeline::{Backend, Job, Poison, Shared, state_pairs},
     purge::{RewriteRequest, no_room},
     recover::{SLED_FILE, open_sled, sled_error, unusable},
+    sled_copy,
     space::DiskSpace,
     state::Nothing,
     state_changes::{Pair, owned},
@@ -124,7 +125,7 @@ impl Writer {
             writer.root = cells.root()?;
         }
         cells.check(writer.root)?;
-        rewrite::delete_leftover(&writer.dir).map_err(|e| unusable(&writer.dir, &e))?;
+        sled_copy::delete_leftover(&writer.dir).map_err(|e| unusable(&writer.dir, &e))?;
         Ok(writer)
     }
 
@@ -187,14 +188,14 @@ impl Writer {
     pub(super) fn rewrite_step(&mut self) -> Result<bool, Error> {
         let step = self.copy_or_replace();
         if matches!(step, Ok(true) | Err(Error::Refused { .. })) {
-            rewrite::delete_leftover(&self.dir).map_err(rewrite::refused)?;
+            sled_copy::delete_leftover(&self.dir).map_err(sled_copy::refused)?;
         }
         step
     }
 
     fn copy_or_replace(&mut self) -> Result<bool, Error> {
         // A new rewrite needs room for everything. The disk may fill up later, so each step looks again.
-        let whole = if self.rewrite.is_some() { 0 } else { self.file.metadata().map_err(rewrite::refused)?.len() };
+        let whole = if self.rewrite.is_some() { 0 } else { self.file.metadata().map_err(sled_copy::refused)?.len() };
         let rewrite = self.rewrite.take();
         if !self.space.has_room(whole + 2 * GROWTH_BYTES) {
             return Err(no_room("a copy of the state"));
@@ -204,7 +205,7 @@ impl Writer {
             self.rewrite = Some(rewrite);
             return Ok(false);
         }
-        rewrite.take_place_of(&self.dir)?;
+        sled_copy::exchange(&self.dir)?;
         let Rewrite { db, tree, file, redo, .. } = rewrite;
         self.state.0.cells.replace_tree(tree);
         (self.db, self.file, self.redo, self.synced) = (db, file, redo, i64::MIN);

@@ -33,6 +33,7 @@ pub(super) struct Compactor {
 }
 
 impl Compactor {
+    /// Starts the thread. It does nothing before the first [`Compactor::wake`].
     pub fn start(work: Work) -> Result<Self, Error> {
         let (wake, woken) = crossbeam_channel::bounded(1);
         let closing = work.closing.clone();
@@ -76,10 +77,13 @@ impl Drop for Compactor {
 }
 
 fn run(scheduler: &mut Scheduler, woken: &Receiver<()>, is_behind: &AtomicBool) -> Result<(), Error> {
+    if woken.recv().is_err() {
+        return Ok(());
+    }
     let now_s = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
     let mut scrub = Scrub::after(now_s / SCRUB_PAUSE.as_secs(), &scheduler.work.store);
     let mut scrubbed = Instant::now();
-    let mut is_idle = true;
+    let mut is_idle = false;
     while !scheduler.work.closing.load(Ordering::Relaxed) {
         if is_idle && woken.recv_timeout(SCRUB_PAUSE) == Err(RecvTimeoutError::Disconnected) {
             break;

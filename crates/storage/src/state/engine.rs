@@ -13,12 +13,12 @@ use crate::{
     Error,
     admission::Bounds,
     faults::Faults,
-    journal::{engine::failed, index::Index},
+    journal::index::Index,
     pipeline::{Backend, Job, Shared, View, state_pairs},
     space::DiskSpace,
 };
 use quorate_entity::GroupId;
-use std::{fs::File, sync::Arc};
+use std::sync::Arc;
 
 /// Disk space that a run of this many bytes may need, with its index and the change of its list in sled.
 pub(super) fn grown_by(bytes: u64) -> u64 {
@@ -28,10 +28,7 @@ pub(super) fn grown_by(bytes: u64) -> u64 {
 
 /// Everything the state store's writer thread owns.
 pub(crate) struct RunsEngine {
-    db: sled::Db,
     store: StateStore,
-    /// sled's database file, for the sync that sled omits.
-    file: File,
     space: DiskSpace,
     faults: Faults,
     /// The journal, which notes that a state write is durable.
@@ -51,12 +48,10 @@ impl View for Nothing {
 }
 
 impl RunsEngine {
-    /// `file` is a second handle of sled's database file: each thread that syncs it has its own.
-    pub fn start(work: Work, file: File, faults: Faults, journal: Arc<Shared<Index>>) -> Result<Self, Error> {
-        let (db, store, space) = (work.db.clone(), work.store.clone(), work.space.clone());
+    pub fn start(work: Work, faults: Faults, journal: Arc<Shared<Index>>) -> Result<Self, Error> {
+        let (store, space) = (work.store.clone(), work.space.clone());
         let compactor = Compactor::start(work)?;
-        compactor.wake();
-        Ok(Self { db, store, file, space, faults, journal, compactor })
+        Ok(Self { store, space, faults, journal, compactor })
     }
 }
 
@@ -74,9 +69,8 @@ impl Backend for RunsEngine {
         self.space.make_room(grown_by(size_of_pairs(changes.as_slice())));
         self.store.apply(changes)?;
         let epoch = self.store.epoch();
-        self.db.flush().map_err(|e| failed("the flush", e))?;
         self.faults.before_state_sync()?;
-        self.file.sync_data().map_err(|e| failed("fdatasync", e))?;
+        self.store.db().sync()?;
         // Queued before anyone can ask the journal to remove the entries that this state was made from.
         self.journal.note(Job::StateReached(epoch));
         self.compactor.wake();

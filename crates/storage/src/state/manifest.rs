@@ -1,34 +1,30 @@
 //! The runs of the state store: one list per partition, and a root over all lists.
 //!
 //! ```text
-//! "m" partition [2] → CRC32C u32 | (id u64 | offset of the root block u64 | its bytes u32)*     oldest first
+//! "m" partition [2] → CRC32C u32 | 8 bytes 0xfe | piece*                       oldest tier first
 //! "s"               → CRC32C u32 | epoch u64 | next id u64 | sum u64
 //! ```
 //!
-//! A list with a compressed run begins with [`WITH_PLAIN_BYTES`], and each of its entries ends with the size that the run
-//! would have without compression, as a `u64`.
-//!
-//! From format 6 on, a list begins with [`WITH_PIECES`], and has this for each piece:
+//! A list has this for each piece:
 //!
 //! ```text
 //! id u64 | offset of the root block u64 | its bytes u32 | plain bytes u64 | bytes of the piece u64 | flags u8
 //!        | key bytes u16 | first key | key bytes u16 | the key after its last one, or none
 //! ```
 //!
-//! In the earlier forms, each run is a tier with one piece.
+//! [`super::stored`] reads the lists of the formats before 6.
 //!
 //! A *partition* is the first two bytes of a key, so pairs of different groups never share a run. The *sum* detects a
 //! missing or outdated list: it is the wrapping sum of 8 bytes of BLAKE3 over each list with its partition. The *epoch*
 //! counts writes. No two runs of a store ever have the same id.
 
+use super::stored::decode_runs;
 use crate::journal::record::{u16_at, u32_at, u64_at};
 
 pub(super) const LIST: u8 = b'm';
 pub(super) const ROOT: &[u8] = b"s";
-const ENTRY_BYTES: usize = 8 + Place::BYTES;
+pub(super) const ENTRY_BYTES: usize = 8 + Place::BYTES;
 /// No run has this id.
-const WITH_PLAIN_BYTES: [u8; 8] = [0xff; 8];
-/// Nor this one.
 const WITH_PIECES: [u8; 8] = [0xfe; 8];
 /// The flags of a piece.
 const BEGINS_TIER: u8 = 1;
@@ -57,10 +53,6 @@ impl Entry {
     /// Size of the run's file.
     pub fn bytes(&self) -> u64 {
         self.root.end()
-    }
-
-    pub fn is_compressed(&self) -> bool {
-        self.plain_bytes != self.bytes()
     }
 }
 
@@ -119,7 +111,7 @@ pub(super) fn list_key(partition: Partition) -> [u8; 3] {
     [LIST, partition[0], partition[1]]
 }
 
-/// The form of format 6. Each piece comes with its position in its tier.
+/// Encodes a list. Each piece comes with its position in its tier.
 pub(super) fn encode_pieces<'a>(pieces: impl Iterator<Item = (usize, Entry, &'a Extent)>) -> Vec<u8> {
     let mut bytes = [[0; 4].as_slice(), &WITH_PIECES].concat();
     for (position, entry, extent) in pieces {
@@ -137,23 +129,6 @@ pub(super) fn encode_pieces<'a>(pieces: impl Iterator<Item = (usize, Entry, &'a 
         for key in [&extent.from[..], extent.end.as_deref().unwrap_or_default()] {
             bytes.extend_from_slice(&(key.len() as u16).to_le_bytes());
             bytes.extend_from_slice(key);
-        }
-    }
-    seal(bytes)
-}
-
-/// The forms before format 6.
-pub(super) fn encode_runs(entries: impl Iterator<Item = Entry> + Clone) -> Vec<u8> {
-    let has_plain_bytes = entries.clone().any(|entry| entry.is_compressed());
-    let mut bytes = vec![0; 4];
-    if has_plain_bytes {
-        bytes.extend_from_slice(&WITH_PLAIN_BYTES);
-    }
-    for entry in entries {
-        bytes.extend_from_slice(&entry.id.to_le_bytes());
-        bytes.extend_from_slice(&entry.root.encode());
-        if has_plain_bytes {
-            bytes.extend_from_slice(&entry.plain_bytes.to_le_bytes());
         }
     }
     seal(bytes)
@@ -195,18 +170,6 @@ fn decode_pieces(mut bytes: &[u8]) -> Option<StoredList> {
 fn take_key(bytes: &mut &[u8]) -> Option<Vec<u8>> {
     let length = u16_at(bytes.split_off(..2)?, 0);
     bytes.split_off(..usize::from(length)).map(<[u8]>::to_vec)
-}
-
-fn decode_runs(body: &[u8]) -> Option<Vec<Entry>> {
-    let entries = match body.strip_prefix(&WITH_PLAIN_BYTES) {
-        Some(entries) => entries.chunks_exact(ENTRY_BYTES + 8),
-        None => body.chunks_exact(ENTRY_BYTES),
-    };
-    let entry = |bytes: &[u8]| {
-        let (root, rest) = Place::decode(&bytes[8..]);
-        Entry { id: u64_at(bytes, 0), root, plain_bytes: if rest.is_empty() { root.end() } else { u64_at(rest, 0) } }
-    };
-    entries.remainder().is_empty().then(|| entries.map(entry).collect())
 }
 
 /// The checksum over all lists, and the numbers that only grow.
@@ -251,7 +214,7 @@ impl Root {
 }
 
 /// Fills in the CRC at the front.
-fn seal(mut bytes: Vec<u8>) -> Vec<u8> {
+pub(super) fn seal(mut bytes: Vec<u8>) -> Vec<u8> {
     let crc = crc32c::crc32c(&bytes[4..]);
     bytes[..4].copy_from_slice(&crc.to_le_bytes());
     bytes
@@ -290,12 +253,9 @@ mod tests {
     #[test]
     fn lists_and_roots_come_back_and_damage_is_noticed() {
         let entry = |id| Entry { id, root: Place { offset: 2 * id, bytes: 3 }, plain_bytes: 2 * id + 3 };
-        let mixed = vec![Entry { plain_bytes: 90, ..entry(1) }, entry(2)];
-        let entries = |list: &[u8]| Vec::from_iter(decode_list(list).unwrap().into_iter().map(|tier| tier[0].0));
-        assert_eq!(entries(&encode_runs(mixed.iter().copied())), mixed);
-        let list = encode_runs([entry(1), entry(2)].into_iter());
-        assert_eq!(list.len(), 4 + 2 * ENTRY_BYTES, "a list of plain runs has the form of format 2");
-        assert_eq!(entries(&list), [entry(1), entry(2)]);
+        let extent = Extent::default();
+        let list = encode_pieces([1, 2].into_iter().map(|id| (0, entry(id), &extent)));
+        assert_eq!(decode_list(&list), Some([1, 2].map(|id| vec![(entry(id), extent.clone())]).to_vec()));
         let mut root = Root { epoch: 9, next_run: 3, sum: 0 };
         root.replace([0, 1], None, Some(&list));
         assert_eq!(Root::decode(&root.encode()), Some(root));

@@ -33,6 +33,7 @@ mod filter;
 pub(super) mod fuzzing;
 mod gaps;
 mod garbage;
+mod list_db;
 mod manifest;
 mod merge;
 mod needs;
@@ -45,6 +46,7 @@ mod scheduler;
 mod scrub;
 mod sorted;
 mod step;
+mod stored;
 mod summary;
 #[cfg(test)]
 mod tests;
@@ -53,19 +55,19 @@ mod work;
 mod writer;
 
 pub(super) use engine::{Nothing, RunsEngine};
+pub(super) use list_db::{ListDb, SEGMENT_BYTES as LISTS_SEGMENT_BYTES};
 pub(super) use work::Work;
 
 use super::{Error, Options, journal::engine::failed, pipeline::Poison, recover::unusable};
-use crate::__private::lz4;
 use block::Codec;
 use bytes::Bytes;
 use gaps::{GAP_BYTES, Gaps};
-use manifest::{Partition, Root, StoredList, decode_list, encode_pieces, encode_runs, list_key, partition};
+use manifest::{Partition, Root, StoredList, decode_list, encode_pieces, list_key, partition};
 use merge::Merge;
 use parking_lot::{Mutex, RwLock};
 use piece::Piece;
 use pin::{Pin, Pins};
-use quorate_entity::{__private::invariant, GroupId};
+use quorate_entity::GroupId;
 use run::{Run, Source};
 use run_files::RunFiles;
 use sled::{Batch, Tree};
@@ -77,16 +79,12 @@ use std::{
     path::Path,
     sync::{
         Arc,
-        atomic::{AtomicU16, AtomicU64, Ordering},
+        atomic::{AtomicU64, Ordering},
     },
 };
 use tier::Tier;
 use writer::Writer;
 
-/// The first format with blocks of zstd.
-const ZSTD_FORMAT: u16 = 3;
-/// The first format whose lists have pieces.
-const PIECES_FORMAT: u16 = 6;
 /// The smallest piece is this part of a segment of the journal. Both bound the room that a small disk must spare.
 const PIECES_PER_SEGMENT: u64 = 4;
 /// A smaller run is not worth compressing with LZ4.
@@ -103,7 +101,7 @@ pub(super) struct StateStore(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    tree: Tree,
+    db: ListDb,
     files: Arc<RunFiles>,
     lists: RwLock<BTreeMap<Partition, List>>,
     /// Locked while lists change.
@@ -113,22 +111,20 @@ struct Inner {
     piece_bytes_min: u64,
     pins: Pins,
     gaps: Gaps,
-    /// The newest format whose forms new runs may have.
-    format: AtomicU16,
 }
 
 impl StateStore {
-    /// Opens the store whose lists are in `tree` and whose runs are in `dir`. Checks the lists, and that the file of
+    /// Opens the store whose lists are in `db` and whose runs are in `dir`. Checks the lists, and that the file of
     /// every run is there. A damaged block closes the store through `poison`.
-    pub fn open(tree: Tree, dir: &Path, options: &Options, poison: Poison) -> Result<Self, Error> {
+    pub fn open(db: ListDb, dir: &Path, options: &Options, poison: Poison) -> Result<Self, Error> {
         let files = RunFiles::open(dir, options.cache_bytes_max.as_u64(), poison).map_err(|e| unusable(dir, &e))?;
-        let stored = read_lists(&tree)?;
-        let root = read_root(&tree)?;
+        let stored = db.with_tree(read_lists)?;
+        let root = db.with_tree(read_root)?;
         if !root.covers(stored.iter().map(|(partition, list)| (*partition, list.as_slice()))) {
             return Err(corrupt("the lists of its runs are not those that were written".into()));
         }
         let store = Self(Arc::new(Inner {
-            tree,
+            db,
             files: Arc::new(files),
             lists: RwLock::default(),
             root: Mutex::new(root),
@@ -137,7 +133,6 @@ impl StateStore {
             piece_bytes_min: options.segment_bytes.as_u64().div_ceil(PIECES_PER_SEGMENT),
             pins: Pins::default(),
             gaps: Gaps::default(),
-            format: AtomicU16::new(0),
         }));
         for (partition, bytes) in stored {
             let tiers = decode_list(&bytes).ok_or_else(|| corrupt(format!("list {partition:02x?} is damaged")))?;
@@ -163,38 +158,25 @@ impl StateStore {
         Ok(Arc::new(tiers))
     }
 
-    /// Allows the forms of `format` in new runs. Call this only when the directory is marked with it.
-    pub fn allow_format(&self, format: u16) {
-        self.0.format.fetch_max(format, Ordering::Relaxed);
-    }
-
-    fn has_pieces(&self) -> bool {
-        self.0.format.load(Ordering::Relaxed) >= PIECES_FORMAT
-    }
-
-    /// The size of the files that a merge of this partition writes. `None` while the format allows only one file.
-    fn piece_bytes(&self, list: &[Arc<Tier>]) -> Option<u64> {
+    /// The size of the files that a merge of this partition writes.
+    fn piece_bytes(&self, list: &[Arc<Tier>]) -> u64 {
         let partition_bytes = list.iter().map(|tier| tier.bytes).sum();
-        self.has_pieces().then(|| policy::piece_bytes(partition_bytes, self.0.piece_bytes_min))
+        policy::piece_bytes(partition_bytes, self.0.piece_bytes_min)
     }
 
     fn piece_bytes_min(&self) -> u64 {
         self.0.piece_bytes_min
     }
 
-    /// The compression for a new run of about this size. A lasting run will not be merged again soon.
-    fn codec(&self, plain_bytes: u64, is_lasting: bool) -> io::Result<Codec> {
-        match self.0.format.load(Ordering::Relaxed) {
-            ZSTD_FORMAT.. if is_lasting => Codec::zstd(),
-            lz4::FORMAT.. if plain_bytes >= LZ4_BYTES_MIN => Ok(Codec::Lz4),
-            _ => Ok(Codec::Plain),
-        }
-    }
-
     /// Deletes the files that no list names: those being written, merged or read when the process ended. Call this
     /// before anything is written, and only if the lists are known to be the newest.
     pub fn delete_unnamed(&self) -> io::Result<()> {
         self.0.files.delete_unnamed(&self.runs().iter().map(|run| run.entry.id).collect())
+    }
+
+    /// The database with the lists.
+    pub fn db(&self) -> &ListDb {
+        &self.0.db
     }
 
     /// Number of the last write.
@@ -251,10 +233,9 @@ impl StateStore {
         // The large writes of a snapshot come in key order. They overlap nothing, so merges keep their files.
         let ((first_key, _), _) = pairs[0];
         let last_piece = list.last().and_then(|tier| tier.pieces.last());
-        let is_lasting = self.has_pieces()
-            && plain_bytes >= self.0.piece_bytes_min / 2
-            && last_piece.is_some_and(|piece| piece.ends_before(first_key));
-        let mut writer = self.writer()?.compressing(self.codec(plain_bytes, is_lasting)?);
+        let is_lasting =
+            plain_bytes >= self.0.piece_bytes_min / 2 && last_piece.is_some_and(|piece| piece.ends_before(first_key));
+        let mut writer = self.writer()?.compressing(codec(plain_bytes, is_lasting)?);
         if !is_lasting {
             writer = writer.filtering(pairs.len());
         }
@@ -302,33 +283,42 @@ impl StateStore {
         let mut new_root = *root;
         new_root.epoch += writes;
         new_root.next_run = self.0.next_run.load(Ordering::Relaxed);
-        let mut batch = Batch::default();
-        for (partition, list) in &lists {
-            let old = self.0.tree.get(list_key(*partition)).map_err(|e| failed("a list of runs", e))?;
-            let new = self.encode(list);
-            new_root.replace(*partition, old.as_deref(), Some(&new));
-            batch.insert(&list_key(*partition), new);
-        }
-        batch.insert(manifest::ROOT, new_root.encode());
-        self.0.tree.apply_batch(batch).map_err(|e| failed("a batch of state", e))?;
+        self.0.db.with_tree(|tree| {
+            let mut batch = Batch::default();
+            for (partition, list) in &lists {
+                let old = tree.get(list_key(*partition)).map_err(|e| failed("a list of runs", e))?;
+                let new = encode(list);
+                new_root.replace(*partition, old.as_deref(), Some(&new));
+                batch.insert(&list_key(*partition), new);
+            }
+            batch.insert(manifest::ROOT, new_root.encode());
+            tree.apply_batch(batch).map_err(|e| failed("a batch of state", e))
+        })?;
         self.0.lists.write().extend(lists);
         *root = new_root;
         Ok(())
     }
 
-    fn encode(&self, list: &[Arc<Tier>]) -> Vec<u8> {
-        let pieces = list.iter().flat_map(|tier| tier.pieces.iter().enumerate());
-        if self.has_pieces() {
-            return encode_pieces(pieces.map(|(position, piece)| (position, piece.run.entry, &piece.extent)));
-        }
-        invariant!(pieces.clone().all(|(_, piece)| !piece.extent.is_cut));
-        encode_runs(pieces.map(|(_, piece)| piece.run.entry))
-    }
-
     #[cfg(test)]
-    pub fn tree(&self) -> &Tree {
-        &self.0.tree
+    pub fn tree(&self) -> Tree {
+        self.0.db.with_tree(|tree| Ok(tree.clone())).unwrap()
     }
+}
+
+/// The compression for a new run of about this size. A lasting run will not be merged again soon.
+fn codec(plain_bytes: u64, is_lasting: bool) -> io::Result<Codec> {
+    if is_lasting {
+        Codec::zstd()
+    } else if plain_bytes >= LZ4_BYTES_MIN {
+        Ok(Codec::Lz4)
+    } else {
+        Ok(Codec::Plain)
+    }
+}
+
+fn encode(list: &[Arc<Tier>]) -> Vec<u8> {
+    let pieces = list.iter().flat_map(|tier| tier.pieces.iter().enumerate());
+    encode_pieces(pieces.map(|(position, piece)| (position, piece.run.entry, &piece.extent)))
 }
 
 /// Looks up a key in the tiers of a list.

@@ -25,8 +25,8 @@ pub(super) struct Needs<'a> {
     pub garbage: &'a Garbage,
     /// The ids of the runs that pins keep.
     pub pinned: &'a HashSet<u64>,
-    /// `None` before format 6.
-    pub piece_bytes: Option<u64>,
+    /// The size of the files that a merge writes.
+    pub piece_bytes: u64,
     pub room: Room,
 }
 
@@ -46,8 +46,10 @@ impl Needs<'_> {
 
     /// The number of the oldest tiers that should not be merged now. A merge would free none of their pinned files.
     pub fn frozen_tiers(&self) -> usize {
-        let Some(piece_bytes) = self.piece_bytes.filter(|_| !self.pinned.is_empty()) else { return 0 };
-        let is_frozen = |tier: &Arc<Tier>| self.pinned_bytes(std::slice::from_ref(tier)) > piece_bytes;
+        if self.pinned.is_empty() {
+            return 0;
+        }
+        let is_frozen = |tier: &Arc<Tier>| self.pinned_bytes(std::slice::from_ref(tier)) > self.piece_bytes;
         self.tiers.iter().rposition(is_frozen).map_or(0, |last| last + 1)
     }
 
@@ -95,7 +97,7 @@ impl Needs<'_> {
     fn growth_bytes(&self, inputs: &[Arc<Tier>]) -> u64 {
         let all_bytes: u64 = inputs.iter().map(|tier| tier.bytes).sum();
         let passed_bytes: u64 = inputs.iter().map(|tier| tier.largest_piece_bytes).sum();
-        self.piece_bytes.map_or(all_bytes, |piece_bytes| all_bytes.min(passed_bytes + piece_bytes))
+        all_bytes.min(passed_bytes + self.piece_bytes)
     }
 
     fn pinned_bytes(&self, tiers: &[Arc<Tier>]) -> u64 {

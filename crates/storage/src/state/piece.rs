@@ -45,7 +45,10 @@ impl Piece {
         let (Some(first_key), Some(first_block)) = (first.key().filter(is_inside), first.place()) else {
             return Ok(None);
         };
-        let last_block = end.map(seek).transpose()?.and_then(|after| after.place());
+        let after = end.map(seek).transpose()?;
+        let last_block = after.as_ref().and_then(Cursor::place);
+        // The list must name only keys that its files have. The given end may be a key that a purge has removed.
+        let end = after.as_ref().and_then(Cursor::key).into_iter().chain(own.end.as_deref()).min();
         let extent = Extent {
             from: first_key.to_vec(),
             end: end.map(<[u8]>::to_vec),

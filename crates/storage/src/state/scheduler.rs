@@ -162,7 +162,7 @@ impl Scheduler {
             self.work.space.set_missing_room(findings.missing_room_bytes);
         }
         if self.purges.front().is_some_and(|purge| purge.left.is_empty()) {
-            self.purges.pop_front().into_iter().for_each(|purge| (purge.done)(purge.outcome));
+            self.end_purge()?;
             return Ok(Did::UrgentWork);
         }
         Ok(if has_cut && did == Did::Nothing { Did::UrgentWork } else { did })
@@ -178,7 +178,18 @@ impl Scheduler {
         let outcome = self.work.delete(&range, self.merges.iter().any(|merge| merge.merging.partition == partition));
         self.estimates.remove(&partition);
         done(outcome.clone());
-        outcome.or_else(|error| if matches!(error, Error::Refused { .. }) { Ok(()) } else { Err(error) })
+        outcome
+    }
+
+    /// Takes the last step of the first purge, whose merges have ended, and answers its caller.
+    fn end_purge(&mut self) -> Result<(), Error> {
+        let Some(purge) = self.purges.pop_front() else { return Ok(()) };
+        let rewritten = self.work.rewrite_lists();
+        (purge.done)(purge.outcome.and(rewritten.clone()));
+        match rewritten {
+            Err(Error::Refused { .. }) => Ok(()),
+            other => other,
+        }
     }
 
     /// Returns `true` if a gap was noted.

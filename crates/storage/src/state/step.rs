@@ -1,8 +1,8 @@
 //! Writes the output of one step of a merge. No list changes here.
 
 use super::{
-    StateStore, block::Block, filter, find, gaps::DeletionsInRow, merge::Merge, piece::Piece, run::Source, tier::Tier,
-    writer::Writer,
+    StateStore, block::Block, codec, filter, find, gaps::DeletionsInRow, merge::Merge, piece::Piece, run::Source,
+    tier::Tier, writer::Writer,
 };
 use crate::{Error, journal::engine::failed};
 use std::{
@@ -138,7 +138,7 @@ impl<'a> Step<'a> {
         match writer {
             Some(writer) => Ok(writer),
             None => {
-                let codec = self.store.codec(self.inputs.iter().map(|tier| tier.plain_bytes).sum(), self.is_lasting)?;
+                let codec = codec(self.inputs.iter().map(|tier| tier.plain_bytes).sum(), self.is_lasting)?;
                 Ok(writer.insert(self.store.writer()?.compressing(codec)))
             }
         }

@@ -11,46 +11,35 @@ use rand::{RngExt, SeedableRng, rngs::StdRng};
 use scheduler::{Did, Scheduler};
 use std::{
     collections::{BTreeSet, VecDeque},
-    fs::{self, File},
+    fs,
     path::Path,
 };
 
-fn open(dir: &Path) -> (sled::Db, StateStore) {
-    let (db, store) = try_open(dir);
-    let store = store.unwrap();
+fn open(dir: &Path) -> StateStore {
+    let store = try_open(dir).unwrap();
     store.delete_unnamed().unwrap();
-    (db, store)
+    store
 }
 
-fn try_open(dir: &Path) -> (sled::Db, Result<StateStore, Error>) {
+fn try_open(dir: &Path) -> Result<StateStore, Error> {
     try_open_with(dir, Options::default().segment_bytes.as_u64() / PIECES_PER_SEGMENT)
 }
 
-fn try_open_with(dir: &Path, piece_bytes: u64) -> (sled::Db, Result<StateStore, Error>) {
+fn try_open_with(dir: &Path, piece_bytes: u64) -> Result<StateStore, Error> {
     let (cache_bytes_max, segment_bytes) = (ByteSize::mib(1), ByteSize::b(piece_bytes * PIECES_PER_SEGMENT));
     let options = Options { cache_bytes_max, segment_bytes, ..Options::default() };
-    let db = crate::recover::open_sled(dir, &sled::Config::new().path(dir).flush_every_ms(None)).unwrap();
-    let store = StateStore::open(db.open_tree("state").unwrap(), &dir.join("runs"), &options, Poison::default());
-    (db, store)
+    fs::create_dir_all(dir.join("sled")).unwrap();
+    StateStore::open(ListDb::open(&dir.join("sled")).unwrap(), &dir.join("runs"), &options, Poison::default())
 }
 
-fn work(dir: &Path, db: &sled::Db, store: &StateStore) -> Work {
-    let file = File::open(dir.join("db")).unwrap();
+fn work(store: &StateStore) -> Work {
     let space = DiskSpace::in_memory(&Options::default(), Faults::none());
     let rewrites = crossbeam_channel::never();
-    Work {
-        db: db.clone(),
-        store: store.clone(),
-        file,
-        space,
-        rewrites,
-        poison: Poison::default(),
-        closing: Arc::default(),
-    }
+    Work { store: store.clone(), space, rewrites, poison: Poison::default(), closing: Arc::default() }
 }
 
-fn compactor(dir: &Path, db: &sled::Db, store: &StateStore) -> (Compactor, Poison) {
-    let work = work(dir, db, store);
+fn compactor(store: &StateStore) -> (Compactor, Poison) {
+    let work = work(store);
     let poison = work.poison.clone();
     (Compactor::start(work).unwrap(), poison)
 }
@@ -68,12 +57,9 @@ fn random_writes_read_back_through_merges_and_reopening() {
     let mut random = StdRng::seed_from_u64(11);
     let mut model = BTreeMap::new();
     for life in 0..6 {
-        let (db, store) = try_open_with(dir.path(), 4 << 10);
-        let store = store.unwrap();
+        let store = try_open_with(dir.path(), 4 << 10).unwrap();
         store.delete_unnamed().unwrap();
-        // Later lives merge runs of several formats.
-        store.allow_format([2, 2, 3, 4, 6, 6][life]);
-        let (compactor, poison) = compactor(dir.path(), &db, &store);
+        let (compactor, poison) = compactor(&store);
         let mut pins = VecDeque::new();
         for round in 0..60 {
             let changes: Vec<StateChange> = (0..random.random_range(1..80)).map(|_| any_change(&mut random)).collect();
@@ -106,9 +92,9 @@ fn random_writes_read_back_through_merges_and_reopening() {
         }
         drop((compactor, pins));
         assert!(poison.lock().is_none());
-        db.flush().unwrap();
+        store.db().sync().unwrap();
     }
-    let (_db, store) = open(dir.path());
+    let store = open(dir.path());
     let all: Vec<_> = model.into_iter().collect();
     assert_eq!(store.scan(b""..b"~", usize::MAX).unwrap(), all);
 }
@@ -132,9 +118,8 @@ fn wait_for_merges(compactor: &Compactor, store: &StateStore) {
 #[test]
 fn rising_keys_with_a_few_changes_of_old_ones_read_back_through_merges() {
     let (dir, mut random, mut model) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(5), BTreeMap::new());
-    let (db, store) = open(dir.path());
-    store.allow_format(3);
-    let (compactor, poison) = compactor(dir.path(), &db, &store);
+    let store = open(dir.path());
+    let (compactor, poison) = compactor(&store);
     for end in (100..=4000).step_by(100) {
         let old: Vec<usize> = (0..random.random_range(0..3)).map(|_| random.random_range(0..end)).collect();
         let mut value = |keeps| random.random_bool(keeps).then(|| Bytes::from(vec![random.random::<u8>(); 200]));
@@ -158,7 +143,7 @@ fn rising_keys_with_a_few_changes_of_old_ones_read_back_through_merges() {
 #[test]
 fn a_merge_copies_a_compressed_block_unless_another_run_has_a_key_in_its_range() {
     let dir = tempfile::tempdir().unwrap();
-    let (_db, store) = open(dir.path());
+    let store = open(dir.path());
     let run = |keys: &[usize]| {
         let mut writer = store.writer().unwrap().compressing(Codec::zstd().unwrap());
         keys.iter().for_each(|n| writer.push(&rising(*n), Some(&[7; 2000])).unwrap());
@@ -176,14 +161,14 @@ fn a_merge_copies_a_compressed_block_unless_another_run_has_a_key_in_its_range()
 #[test]
 fn merging_leaves_few_runs_and_none_of_the_blocks_of_the_old_ones() {
     let dir = tempfile::tempdir().unwrap();
-    let (db, store) = open(dir.path());
+    let store = open(dir.path());
     let change = |n: u32| (format!("k{n:05}").into_bytes(), Some(Bytes::from(vec![7; 100])));
     for n in 0..200 {
         store.apply(borrowed(&[change(n % 50), change(n)]).collect()).unwrap();
     }
     // After every pair is deleted, a merge that includes the oldest run leaves nothing.
     store.apply(borrowed(&(0..200).map(|n| (change(n).0, None)).collect::<Vec<_>>()).collect()).unwrap();
-    let (compactor, poison) = compactor(dir.path(), &db, &store);
+    let (compactor, poison) = compactor(&store);
     compactor.wake();
     crate::conformance::wait_until("all runs are merged", || {
         store.partitions().iter().all(|partition| store.list(*partition).len() < 4)
@@ -197,12 +182,12 @@ fn merging_leaves_few_runs_and_none_of_the_blocks_of_the_old_ones() {
 #[test]
 fn after_a_failed_sync_no_run_goes_for_another_one() {
     let dir = tempfile::tempdir().unwrap();
-    let (db, store) = open(dir.path());
+    let store = open(dir.path());
     for n in 0..200_u32 {
         store.apply(borrowed(&[(b"key".to_vec(), Some(Bytes::from(n.to_le_bytes().to_vec())))]).collect()).unwrap();
     }
     let before = named(&store);
-    let (compactor, poison) = compactor(dir.path(), &db, &store);
+    let (compactor, poison) = compactor(&store);
     let failed = crate::Error::Poisoned { detail: "what was written may be lost".into() };
     *poison.lock() = Some(failed);
     compactor.wake();
@@ -243,11 +228,11 @@ fn merge_all_of(compactor: &Compactor, store: &StateStore, pin: &Pin) {
 #[test]
 fn a_pin_outlives_the_merges_of_all_that_it_reads_and_its_files_go_after_it() {
     let dir = tempfile::tempdir().unwrap();
-    let (db, store) = open(dir.path());
+    let store = open(dir.path());
     (0..20).for_each(|n| store.apply(borrowed(&[numbered(n, 1), numbered(n + 1, 1)]).collect()).unwrap());
     let (pin, then) = (store.pin(K0), store.scan(b"k0"..b"k1", 100).unwrap());
     assert_eq!((ids(&pin.list().unwrap()).len(), then.len()), (20, 21));
-    let (compactor, poison) = compactor(dir.path(), &db, &store);
+    let (compactor, poison) = compactor(&store);
     merge_all_of(&compactor, &store, &pin);
     // Runs written after the pin are merged again and again, and deleted without waiting for the pin.
     for n in 0..100 {
@@ -273,20 +258,20 @@ fn a_pin_outlives_the_merges_of_all_that_it_reads_and_its_files_go_after_it() {
 fn a_run_that_is_still_pinned_when_the_process_ends_is_deleted_at_the_next_open() {
     let dir = tempfile::tempdir().unwrap();
     let then = {
-        let (db, store) = open(dir.path());
+        let store = open(dir.path());
         (0..20).for_each(|n| store.apply(borrowed(&[numbered(n, 1)]).collect()).unwrap());
         let (pin, then) = (store.pin(K0), store.scan(b"k0"..b"k1", 100).unwrap());
-        let (compactor, poison) = compactor(dir.path(), &db, &store);
+        let (compactor, poison) = compactor(&store);
         merge_all_of(&compactor, &store, &pin);
         drop(compactor);
         assert!(poison.lock().is_none());
         assert_eq!(stored(dir.path()), &named(&store) | &ids(&pin.list().unwrap()));
         assert_eq!(pin.scan(b"", b"~", 100).unwrap(), then);
-        db.flush().unwrap();
+        store.db().sync().unwrap();
         std::mem::forget(pin);
         then
     };
-    let (_db, store) = open(dir.path());
+    let store = open(dir.path());
     assert_eq!(stored(dir.path()), named(&store));
     assert_eq!(store.scan(b"k0"..b"k1", 100).unwrap(), then);
 }
@@ -295,7 +280,7 @@ fn a_run_that_is_still_pinned_when_the_process_ends_is_deleted_at_the_next_open(
 fn files_that_no_list_names_are_deleted_at_open() {
     let dir = tempfile::tempdir().unwrap();
     {
-        let (db, store) = open(dir.path());
+        let store = open(dir.path());
         store.apply(borrowed(&[(b"kept".to_vec(), Some(Bytes::from_static(b"1")))]).collect()).unwrap();
         // A crash between the sync of a run and the list that names it, and one while a run is written.
         let mut writer = store.writer().unwrap();
@@ -305,28 +290,31 @@ fn files_that_no_list_names_are_deleted_at_open() {
         // Nothing is left of a merge that was given up.
         drop(store.writer().unwrap());
         assert_eq!(stored(dir.path()).len(), 3);
-        db.flush().unwrap();
+        store.db().sync().unwrap();
     }
-    let (_db, store) = open(dir.path());
+    let store = open(dir.path());
     assert_eq!(stored(dir.path()), named(&store));
     assert_eq!(store.get(b"kept").unwrap(), Some(Bytes::from_static(b"1")));
     assert_eq!(store.get(b"lost").unwrap(), None);
 }
 
-/// A store with one run of `count` pairs, and the file of the run.
-fn one_run(dir: &Path, count: usize) -> (sled::Db, StateStore, std::path::PathBuf) {
-    let (db, store) = open(dir);
-    store.apply(borrowed(&(0..count).map(|n| numbered(n, 1)).collect::<Vec<_>>()).collect()).unwrap();
-    db.flush().unwrap();
+/// A store with one plain run of `count` pairs, and the file of the run.
+fn one_run(dir: &Path, count: usize) -> (StateStore, std::path::PathBuf) {
+    let store = open(dir);
+    let mut writer = store.writer().unwrap();
+    (0..count).map(|n| numbered(n, 1)).for_each(|(key, value)| writer.push(&key, value.as_deref()).unwrap());
+    let list = Arc::new(vec![tier_of(&store, writer)]);
+    store.replace(1, || vec![(*b"k0", list)]).unwrap();
+    store.db().sync().unwrap();
     let file = dir.join(format!("runs/{}.run", store.runs()[0].entry.id));
-    (db, store, file)
+    (store, file)
 }
 
 #[test]
 fn a_run_of_several_index_blocks_is_found_and_read_in_order() {
     let dir = tempfile::tempdir().unwrap();
     let count = 60_000;
-    let (_db, store, file) = one_run(dir.path(), count);
+    let (store, file) = one_run(dir.path(), count);
     assert!(fs::metadata(file).unwrap().len() > 6 << 20);
     assert_eq!(store.scan(b"k0"..b"k1", usize::MAX).unwrap().len(), count);
     for n in (0..count).step_by(997).chain([count - 1]) {
@@ -345,7 +333,7 @@ fn a_run_of_several_index_blocks_is_found_and_read_in_order() {
 #[test]
 fn a_read_from_a_compressed_run_decompresses_at_most_8_kib() {
     let dir = tempfile::tempdir().unwrap();
-    let (_db, store) = open(dir.path());
+    let store = open(dir.path());
     let mut writer = store.writer().unwrap().compressing(Codec::zstd().unwrap());
     (0..2000).map(|n| numbered(n, 1)).for_each(|(key, value)| writer.push(&key, value.as_deref()).unwrap());
     let list = Arc::new(vec![tier_of(&store, writer)]);
@@ -362,24 +350,24 @@ fn a_read_from_a_compressed_run_decompresses_at_most_8_kib() {
 #[test]
 fn a_missing_or_truncated_run_is_noticed_at_open() {
     let dir = tempfile::tempdir().unwrap();
-    let (db, store, file) = one_run(dir.path(), 1000);
-    drop((db, store));
+    let (store, file) = one_run(dir.path(), 1000);
+    drop(store);
     let bytes = fs::read(&file).unwrap();
-    let refused = || try_open(dir.path()).1.unwrap_err().to_string();
+    let refused = || try_open(dir.path()).unwrap_err().to_string();
     fs::write(&file, &bytes[..bytes.len() - 1]).unwrap();
     assert!(refused().starts_with("run 1 of the state store is corrupt: its file has "), "{}", refused());
     fs::remove_file(&file).unwrap();
     assert_eq!(refused(), "run 1 of the state store is corrupt: its file is missing");
     fs::write(&file, &bytes).unwrap();
-    try_open(dir.path()).1.unwrap();
+    try_open(dir.path()).unwrap();
 }
 
 #[test]
 fn a_scrub_finds_damage_that_nobody_reads_and_the_next_open_refuses_it() {
     let dir = tempfile::tempdir().unwrap();
-    let (db, store, file) = one_run(dir.path(), 30_000);
+    let (store, file) = one_run(dir.path(), 30_000);
     store.apply(borrowed(&[(b"other".to_vec(), None)]).collect()).unwrap();
-    db.flush().unwrap();
+    store.db().sync().unwrap();
     let intact = fs::read(&file).unwrap();
     let round = |store: &StateStore| {
         let mut scrub = scrub::Scrub::default();
@@ -391,13 +379,13 @@ fn a_scrub_finds_damage_that_nobody_reads_and_the_next_open_refuses_it() {
     fs::write(&file, damaged).unwrap();
     let found = round(&store).unwrap_err().to_string();
     assert!(found.starts_with("run 1 of the state store is corrupt: the block at byte 31"), "{found}");
-    drop((db, store));
+    drop(store);
     for _ in 0..2 {
-        assert_eq!(try_open(dir.path()).1.unwrap_err().to_string(), found);
+        assert_eq!(try_open(dir.path()).unwrap_err().to_string(), found);
     }
     // The disk had only read it wrong.
     fs::write(&file, intact).unwrap();
-    let (_db, store) = open(dir.path());
+    let store = open(dir.path());
     assert_eq!(stored(dir.path()), named(&store));
     assert_eq!(fs::read_dir(dir.path().join("runs")).unwrap().count(), 2, "no suspicion is left");
 }
@@ -419,8 +407,8 @@ fn deletions_that_a_scan_passes_do_not_pile_up_with_the_age_of_the_store() {
     const CHECKPOINTS_PER_DAY: usize = 12;
     const ORDERS: usize = 20;
     let dir = tempfile::tempdir().unwrap();
-    let (db, store) = open(dir.path());
-    let mut scheduler = Scheduler::new(work(dir.path(), &db, &store));
+    let store = open(dir.path());
+    let mut scheduler = Scheduler::new(work(&store));
     let rows = |kind: char, checkpoint: usize, bytes: Option<usize>| -> Vec<StateChange> {
         let key = |order| format!("0:{kind}{checkpoint:04}{order:02}").into_bytes();
         (0..ORDERS).map(|order| (key(order), bytes.map(|bytes| vec![7; bytes].into()))).collect()

@@ -12,29 +12,18 @@ use super::{
     step::Step,
     tier::{Tier, cut_out},
 };
-use crate::{
-    Error,
-    journal::engine::failed,
-    pipeline::Poison,
-    purge::{RewriteRequest, no_room},
-    space::DiskSpace,
-};
+use crate::{Error, pipeline::Poison, purge::RewriteRequest, space::DiskSpace};
 use crossbeam_channel::Receiver;
 use quorate_entity::__private::invariant;
 use std::{
     collections::HashSet,
-    fs::File,
     ops::Range,
     sync::{Arc, atomic::AtomicBool},
 };
 
 /// The data that the compactor works with.
 pub(crate) struct Work {
-    pub db: sled::Db,
     pub store: StateStore,
-    /// sled's database file, for the sync that sled omits. Opened for this thread alone, because the kernel reports
-    /// lost data only to the first sync of each open file.
-    pub file: File,
     pub space: DiskSpace,
     /// The steps of purges that wait.
     pub rewrites: Receiver<RewriteRequest>,
@@ -81,15 +70,14 @@ impl Merging {
 }
 
 impl Work {
-    /// Writes the next piece of a merge, and frees the input files that it has passed. Before format 6, a merge has
-    /// only one step.
+    /// Writes the next piece of a merge, and frees the input files that it has passed.
     pub(super) fn merge(&self, merging: &Merging, room_bytes: u64) -> Result<Stepped, Error> {
         let list = self.store.list(merging.partition);
         let range = merging.range(&list);
         let own = &list[range.clone()];
         let (merged, inputs) = own.split_at(usize::from(own.first().is_some_and(|tier| tier.id == merging.output)));
         let piece_bytes = self.store.piece_bytes(&list);
-        let expected_bytes = merging.left_bytes(&list).min(piece_bytes.unwrap_or(u64::MAX));
+        let expected_bytes = merging.left_bytes(&list).min(piece_bytes);
         self.space.make_room(grown_by(expected_bytes).min(room_bytes));
         let step = Step {
             store: &self.store,
@@ -97,7 +85,7 @@ impl Work {
             older: &list[..range.start],
             newer: &[],
             is_lasting: merging.is_lasting,
-            piece_bytes,
+            piece_bytes: Some(piece_bytes),
             room_bytes,
             closing: &self.closing,
         };
@@ -129,17 +117,12 @@ impl Work {
             return Ok(());
         }
         let mut rest = cut_out(&list, &range.start, Some(&range.end))?;
-        // A few pairs must not keep large files, and the earlier formats cannot store a cut.
+        // A few pairs must not keep large files.
         let rest_bytes = rest.iter().map(|tier| tier.bytes).sum::<u64>();
-        let may_cut = self.store.piece_bytes(&list).is_some();
-        if !may_cut || (!is_merging && rest_bytes <= self.store.piece_bytes_min()) {
+        if !is_merging && rest_bytes <= self.store.piece_bytes_min() {
             self.space.make_room(grown_by(rest_bytes).min(self.space.room().to_free_bytes));
-            match self.single_step(&rest).write()? {
-                Some(output) => rest = Vec::from_iter(Tier::new(self.store.next_tier(), output.pieces)),
-                None if may_cut => {}
-                None => {
-                    return Err(no_room(&format!("a copy of the state of group {}", u16::from_be_bytes(partition))));
-                }
+            if let Some(output) = self.single_step(&rest).write()? {
+                rest = Vec::from_iter(Tier::new(self.store.next_tier(), output.pieces));
             }
         }
         self.commit(partition, &list, 0..list.len(), rest)
@@ -149,7 +132,7 @@ impl Work {
     pub(super) fn cut_gap(&self, partition: Partition, from: &[u8]) -> Result<bool, Error> {
         let list = self.store.list(partition);
         // The change of the list needs a little room, too.
-        if self.store.piece_bytes(&list).is_none() || self.space.room().free_bytes < grown_by(0) {
+        if self.space.room().free_bytes < grown_by(0) {
             return Ok(false);
         }
         let Some(end) = gaps::find_end(&list, from)? else { return Ok(false) };
@@ -158,6 +141,12 @@ impl Work {
             self.store.0.gaps.note(&key, from);
         }
         Ok(true)
+    }
+
+    /// Removes the old lists from sled's files, and with them the keys that they name.
+    pub(super) fn rewrite_lists(&self) -> Result<(), Error> {
+        self.check_others()?;
+        self.store.db().rewrite(&self.space)
     }
 
     /// A step that writes all pairs of the inputs into one file, even on a full disk.
@@ -192,8 +181,7 @@ impl Work {
             now.splice(range.clone(), tiers);
             vec![(partition, Arc::new(now))]
         })?;
-        self.db.flush().map_err(|e| failed("the flush", e))?;
-        self.file.sync_data().map_err(|e| failed("fdatasync", e))?;
+        self.store.db().sync()?;
         self.check_others()?;
         let replaced = list[range].iter().flat_map(|tier| tier.runs());
         replaced.filter(|run| !kept.contains(&run.entry.id)).for_each(|run| run.delete_when_unread());

@@ -1,4 +1,4 @@
-//! Runs are compressed, but only in the forms that the directory's format has.
+//! Runs are compressed, and merged only in a directory whose format allows it.
 
 use super::*;
 use std::{fs, path::PathBuf};
@@ -26,15 +26,9 @@ fn size(run: &Path) -> u64 {
 }
 
 #[test]
-fn runs_are_compressed_from_format_3_on() {
+fn merged_runs_are_compressed() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path()).unwrap();
-    assert!(size(&write_and_merge(&store, dir.path())) > PLAIN_BYTES);
-    drop(store);
-
-    let dir = tempfile::tempdir().unwrap();
-    let store = open(dir.path()).unwrap();
-    store.raise_format(3).unwrap();
     assert!(size(&write_and_merge(&store, dir.path())) < PLAIN_BYTES / 10);
     drop(store);
     let found = open(dir.path()).unwrap().scan(b"k", b"l", usize::MAX).unwrap();
@@ -44,7 +38,6 @@ fn runs_are_compressed_from_format_3_on() {
 #[test]
 fn damaged_compressed_block_is_named_at_a_read_and_at_the_next_open() {
     let dir = tempfile::tempdir().unwrap();
-    open(dir.path()).unwrap().raise_format(3).unwrap();
     let run = write_and_merge(&open(dir.path()).unwrap(), dir.path());
     assert!(size(&run) < PLAIN_BYTES / 10);
     let mut bytes = fs::read(&run).unwrap();
@@ -59,21 +52,43 @@ fn damaged_compressed_block_is_named_at_a_read_and_at_the_next_open() {
 }
 
 #[test]
-fn checkpoints_are_compressed_from_format_4_on_and_merge_with_plain_ones() {
+fn large_checkpoints_are_compressed_and_merge_with_plain_ones() {
     let dir = tempfile::tempdir().unwrap();
     let files = || fs::read_dir(dir.path().join("runs")).unwrap().map(|file| file.unwrap().path());
-    let plain_bytes = PLAIN_BYTES / u64::from(WRITES);
-    for (round, format, bytes) in [(8, 3, plain_bytes..2 * plain_bytes), (9, 4, 0..plain_bytes / 10)] {
-        let store = open(dir.path()).unwrap();
-        store.raise_format(format).unwrap();
-        write(&store, Write::State(pairs(round).map(|(key, value)| (key, Some(value))).collect())).unwrap();
-        assert!(bytes.contains(&size(&files().max().unwrap())), "format {format}");
-        assert!(pairs(round).all(|(key, value)| store.get(&key).unwrap() == Some(value)));
-    }
     let store = open(dir.path()).unwrap();
-    for round in [10, 11] {
-        write(&store, Write::State(pairs(round).map(|(key, value)| (key, Some(value))).collect())).unwrap();
+    let mut model = Vec::new();
+    for (round, count, is_plain) in [(8, 60, true), (9, 100, false), (10, 60, true), (11, 100, false)] {
+        model.extend(pairs(round).take(count));
+        write(&store, Write::State(pairs(round).take(count).map(|(key, value)| (key, Some(value))).collect())).unwrap();
+        // The last write starts a merge.
+        if round < 11 {
+            let bytes = size(&files().max().unwrap());
+            assert!(if is_plain { bytes > 60_000 } else { bytes < 10_000 }, "{bytes} bytes in round {round}");
+        }
     }
     wait_until("the runs are merged", || files().count() == 1);
-    assert!(store.scan(b"k", b"l", usize::MAX).unwrap().into_iter().eq((8..12).flat_map(pairs)));
+    assert_eq!(store.scan(b"k", b"l", usize::MAX).unwrap(), model);
+}
+
+#[test]
+fn directory_of_an_older_format_is_merged_only_after_its_format_is_raised() {
+    let dir = tempfile::tempdir().unwrap();
+    let runs = || fs::read_dir(dir.path().join("runs")).unwrap().count();
+    // The store is not started, so nothing merges these runs.
+    let opened = recover::open(dir.path(), &Options::default(), Faults::none()).unwrap();
+    let any_state::OpenedState::Runs { store, .. } = &opened.state else { panic!("the default engine has runs") };
+    for round in 0..WRITES {
+        let changes: Vec<StateChange> = pairs(round).map(|(key, value)| (key, Some(value))).collect();
+        store.apply(state_changes::borrowed(&changes).collect()).unwrap();
+    }
+    store.db().sync().unwrap();
+    format::mark(dir.path(), 5).unwrap();
+    drop(opened);
+
+    let store = open(dir.path()).unwrap();
+    // An idle compactor looks for work once in a second.
+    std::thread::sleep(std::time::Duration::from_millis(1200));
+    assert_eq!((store.format(), runs()), (Some(5), WRITES.into()));
+    store.raise_format(6).unwrap();
+    wait_until("the runs are merged", || runs() == 1);
 }

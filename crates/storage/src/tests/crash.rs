@@ -20,6 +20,8 @@ use std::{
 const DIR: &str = "QUORATE_TEST_STORAGE_DIR";
 /// Set if the child creates its store with the engine `sled`.
 const ON_SLED: &str = "QUORATE_TEST_STORAGE_ON_SLED";
+/// Set if the child writes to one group only, and purges all the time.
+const PURGES: &str = "QUORATE_TEST_STORAGE_PURGES";
 const GROUPS: u16 = 4;
 const KEEP: u64 = 40;
 const KILLS: u32 = 20;
@@ -39,13 +41,17 @@ fn the_child_writes_until_it_is_killed() {
     let options = Options { state_engine, segment_bytes: bytesize::ByteSize::kib(32), ..Options::default() };
     let store = Arc::new(SledStorage::open(Path::new(&dir), &options).unwrap());
     let (tx, rx) = mpsc::channel();
-    let mut threads: Vec<_> = (0..GROUPS)
+    let is_purging = env::var_os(PURGES).is_some();
+    let groups = if is_purging { 1 } else { GROUPS };
+    let mut threads: Vec<_> = (0..groups)
         .map(|group| {
             let (store, tx) = (store.clone(), tx.clone());
             std::thread::spawn(move || write_forever(store.as_ref(), GroupId(group), &tx))
         })
         .collect();
-    if state_engine == StateEngine::Runs {
+    if is_purging {
+        threads.push(std::thread::spawn(move || purge_forever(store.as_ref())));
+    } else if state_engine == StateEngine::Runs {
         threads.push(std::thread::spawn(move || churn::write_forever(store.as_ref(), &tx)));
     }
     let mut out = std::io::stderr();
@@ -70,6 +76,15 @@ fn write_forever(store: &dyn Storage, group: GroupId, acked: &mpsc::Sender<Strin
         if next.is_multiple_of(7) && next > KEEP {
             write(store, Write::Purge { group, upto: next - KEEP, mark: Bytes::from_static(b"mark") }).unwrap();
         }
+    }
+}
+
+/// Each purge ends with a rewrite of the lists, so the child often ends during one.
+fn purge_forever(store: &dyn Storage) {
+    loop {
+        let (tx, rx) = mpsc::channel();
+        store.purge(PurgeStep::RewriteState, Box::new(move |end| drop(tx.send(end))));
+        rx.recv().unwrap().unwrap();
     }
 }
 
@@ -98,6 +113,22 @@ fn acknowledged_writes_survive_a_power_cut() {
 #[test]
 fn acknowledged_writes_survive_a_power_cut_on_sled() {
     survive_a_power_cut(StateEngine::Sled);
+}
+
+#[test]
+fn acknowledged_writes_survive_sigkill_and_power_cuts_during_rewrites_of_the_lists() {
+    let dir = tempfile::tempdir().unwrap();
+    let cut = PowerCut::build(dir.path());
+    let store = dir.path().join("store");
+    let power_cut = |percent| End::PowerCut { cut: &cut, percent, lying_disk: false };
+    let ends = [End::Kill, power_cut(50), power_cut(100)];
+    for (round, end) in (0..3 * CUTS).zip(ends.iter().cycle()) {
+        let mut command = child(&store, StateEngine::Runs);
+        command.env(PURGES, "1");
+        // A write is often acknowledged just after a rewrite. The delay spreads the ends over the next one.
+        let acked = end_child(command, &store, 5, Duration::from_millis((7 * round % 60).into()), end);
+        assert_eq!(losses(&store, StateEngine::Runs, &acked), [""; 0], "round {round}");
+    }
 }
 
 fn survive_sigkill(engine: StateEngine) {
@@ -206,12 +237,21 @@ impl PowerCut {
 
 /// Ends the child after `acks` acknowledgements. Returns the last one of every group.
 fn run_child(dir: &Path, engine: StateEngine, acks: u32, end: &End<'_>) -> Acked {
+    end_child(child(dir, engine), dir, acks, Duration::ZERO, end)
+}
+
+fn child(dir: &Path, engine: StateEngine) -> Command {
     let name = format!("{}::the_child_writes_until_it_is_killed", module_path!().split_once("::").unwrap().1);
     let mut command = Command::new(env::current_exe().unwrap());
     command.args([name.as_str(), "--exact", "--nocapture"]).env(DIR, dir).stdout(Stdio::null()).stderr(Stdio::piped());
     if engine == StateEngine::Sled {
         command.env(ON_SLED, "1");
     }
+    command
+}
+
+/// Like [`run_child`], with a delay between the last acknowledgement and the end.
+fn end_child(mut command: Command, dir: &Path, acks: u32, delay: Duration, end: &End<'_>) -> Acked {
     if let End::PowerCut { cut, percent, lying_disk } = end {
         drop(std::fs::remove_file(&cut.flag));
         command
@@ -239,6 +279,7 @@ fn run_child(dir: &Path, engine: StateEngine, acks: u32, end: &End<'_>) -> Acked
             Err(_) => break,
         }
     }
+    std::thread::sleep(delay);
     match end {
         End::Kill => child.kill().unwrap(),
         End::PowerCut { cut, .. } => std::fs::write(&cut.flag, "").unwrap(),

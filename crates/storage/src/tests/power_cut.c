@@ -108,14 +108,18 @@ __attribute__((constructor)) static void start(void) {
 static tracked_file *find(int fd) {
     struct stat now;
     if (!dir || !flag || fstat(fd, &now) || !S_ISREG(now.st_mode)) return 0;
-    for (tracked_file *file = files; file; file = file->next)
-        if (file->device == now.st_dev && file->inode == now.st_ino) return file;
     char link[64], path[512];
     snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
     ssize_t length = readlink(link, path, sizeof path - 1);
     if (length < 0) return 0;
     path[length] = 0;
     if (strncmp(path, dir, strlen(dir))) return 0;
+    for (tracked_file *file = files; file; file = file->next)
+        if (file->device == now.st_dev && file->inode == now.st_ino) {
+            // The file or its directory may have a new name.
+            strcpy(file->path, path);
+            return file;
+        }
     tracked_file *file = calloc(1, sizeof *file);
     file->device = now.st_dev;
     file->inode = now.st_ino;
@@ -186,6 +190,9 @@ int open64(const char *path, int flags, ...) {
         strcpy(file->path, path);
         file->next = new_files;
         new_files = file;
+        // The inode may be that of a deleted file.
+        tracked_file *tracked = find(fd);
+        if (tracked) tracked->newest = 0, tracked->synced_size = 0;
     }
     pthread_mutex_unlock(&lock);
     return fd;

@@ -5,6 +5,7 @@ use bytesize::ByteSize;
 use std::{fs, path::PathBuf, sync::mpsc, time::Duration};
 
 const MARK: &[u8] = b"12 Marked Street";
+const MARKED_KEY: &[u8] = b"34 Deleted Key Road";
 const GROUP: GroupId = GroupId(1);
 
 fn options(state_engine: StateEngine) -> Options {
@@ -21,12 +22,16 @@ fn take(store: &SledStorage, step: PurgeStep) -> Result<(), Error> {
     begin(store, step).recv_timeout(Duration::from_secs(60)).expect("a step was never answered")
 }
 
-/// The directories have format 2, so nothing is compressed.
 fn marked_files(dir: &Path) -> Vec<PathBuf> {
+    files_with(dir, MARK)
+}
+
+/// Blocks with a few small pairs stay plain, so compression does not hide a mark there.
+fn files_with(dir: &Path, mark: &[u8]) -> Vec<PathBuf> {
     let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
-    let is_marked = |path: &Path| fs::read(path).is_ok_and(|bytes| bytes.windows(MARK.len()).any(|at| at == MARK));
+    let is_marked = |path: &Path| fs::read(path).is_ok_and(|bytes| bytes.windows(mark.len()).any(|at| at == mark));
     let search = |path: PathBuf| match path.is_dir() {
-        true => marked_files(&path),
+        true => files_with(&path, mark),
         false => Vec::from_iter(is_marked(&path).then_some(path)),
     };
     paths.flat_map(search).collect()
@@ -102,13 +107,14 @@ fn deleted_keys_and_overwritten_values_leave_the_state_and_the_store_that_was_se
         set_aside(dir.path()).unwrap();
         let store = reopen();
         for _ in 0..2 {
-            put(&store, MARK, Some(b"value"));
+            put(&store, MARKED_KEY, Some(MARK));
             put(&store, b"key", Some(MARK));
-            put(&store, MARK, None);
+            put(&store, MARKED_KEY, None);
             put(&store, b"key", Some(b"redacted"));
             assert!(marked_files(dir.path()).iter().any(|path| !path.starts_with(dir.path().join("set-aside"))));
             take(&store, PurgeStep::RewriteState).unwrap();
             assert_eq!(marked_files(dir.path()), Vec::<PathBuf>::new(), "{engine}");
+            assert_eq!(files_with(dir.path(), MARKED_KEY), Vec::<PathBuf>::new(), "{engine}");
         }
         put(&store, b"later", Some(b"value"));
         drop(store);
@@ -117,6 +123,27 @@ fn deleted_keys_and_overwritten_values_leave_the_state_and_the_store_that_was_se
         let keys: Vec<_> = store.scan(b"", b"z", 9).unwrap().into_iter().map(|(key, _)| key).collect();
         assert_eq!(keys, [b"key".to_vec(), b"later".to_vec()]);
     }
+}
+
+#[test]
+fn key_that_only_old_lists_name_leaves_with_the_next_purge() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path()).unwrap();
+    put(&store, b"key", Some(b"value"));
+    put(&store, MARKED_KEY, Some(b"value"));
+    take(&store, PurgeStep::DeleteBelow(b"34~".to_vec())).unwrap();
+    drop(store);
+    assert_eq!(files_with(dir.path(), MARKED_KEY), [dir.path().join("sled/db")]);
+    // A crash has interrupted a purge.
+    fs::create_dir(dir.path().join("sled.new")).unwrap();
+    fs::copy(dir.path().join("sled/db"), dir.path().join("sled.new/db")).unwrap();
+
+    let store = open(dir.path()).unwrap();
+    assert!(!dir.path().join("sled.new").exists());
+    take(&store, PurgeStep::RewriteState).unwrap();
+    assert_eq!(files_with(dir.path(), MARKED_KEY), Vec::<PathBuf>::new());
+    drop(store);
+    assert_eq!(open(dir.path()).unwrap().get(b"key").unwrap(), Some("value".into()));
 }
 
 #[test]

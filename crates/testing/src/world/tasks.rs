@@ -112,10 +112,11 @@ impl World {
         (queued.failures, queued.last_error) = (queued.failures + 1, Some(error.to_string()));
         let retry_at_ms = retry_at_ms.max(self.now_ms.saturating_add(error.pause_min_ms()));
         let error = match error {
-            TaskError::Retry(_) if may_retry && retry_at_ms < deadline_ms => {
+            TaskError::Fatal(error) => error,
+            _ if may_retry && retry_at_ms < deadline_ms => {
                 return self.messages.push(Message { content: Content::Task(queued), due_ms: retry_at_ms, ..message });
             }
-            TaskError::Retry(_) if has_attempts => queued.too_late(),
+            _ if has_attempts => queued.too_late(),
             error => error.to_string(),
         };
         self.end(message, queued, Err(error));

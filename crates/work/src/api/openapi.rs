@@ -1,11 +1,6 @@
 //! The OpenAPI description of this app's routes.
 
-pub use quorate_http::openapi::{
-    __path_docs, __path_docs_file, __path_docs_page, __path_openapi_json, Binary, ClusterEventType,
-    ClusterStreamHeaders, ConsistencyParam, ConsistencyWord, KeyHeader, PageParams, ProblemResponse,
-    StreamedClusterEvent, WEBHOOKS, WriteHeaders, docs, docs_file, docs_page, document, either_way, openapi_json,
-    routes,
-};
+pub(crate) use quorate_http::openapi::{ConsistencyParam, KeyHeader, PageParams, ProblemResponse, WriteHeaders};
 
 use utoipa::{IntoParams, OpenApi};
 

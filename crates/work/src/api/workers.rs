@@ -59,7 +59,7 @@ pub struct LeasedTaskView {
     pub payload: JsonText,
     /// Number of this attempt, starting at 1.
     pub attempt: u32,
-    /// Maximum number of attempts, including the first. Absent during a rolling upgrade.
+    /// Maximum number of attempts, including the first.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub attempts_max: Option<u32>,

@@ -34,7 +34,7 @@ pub enum Enqueued {
         id: String,
         replayed: bool,
     },
-    /// Like `Created`, in a restored shard: the first version of the task is not 1. Such shards need protocol 3.
+    /// Like `Created`, in a restored shard: the first version of the task is not 1.
     CreatedAbove {
         creation: tasks::Creation,
         replayed: bool,

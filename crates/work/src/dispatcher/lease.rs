@@ -53,7 +53,7 @@ pub struct LeasedTask {
     pub attempt: u32,
     pub token: u64,
     pub until_ms: u64,
-    /// Sent beside the task, because protocol 2 does not have it.
+    /// Sent beside the task, in the reply to `LeaseWith`.
     #[serde(skip)]
     pub attempts_max: Option<u32>,
 }

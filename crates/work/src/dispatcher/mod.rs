@@ -125,7 +125,6 @@ pub enum Request {
     Settle,
     /// Like `Lease`. The reply also has the `attempts_max` of each task.
     LeaseWith(LeaseRequest),
-    /// From protocol 4 on.
     Stopping(stopping::Notice),
     /// Answers the lease requests that wait at the queue with this name.
     EndWaits(String),
@@ -163,6 +162,7 @@ impl From<KeptReplyError> for Refused {
         match error {
             KeptReplyError::KeyReused => Self::KeyReused,
             KeptReplyError::Unavailable(unavailable) => unavailable.into(),
+            other => Unavailable::Invalid { detail: other.to_string() }.into(),
         }
     }
 }
@@ -176,6 +176,7 @@ impl<R: std::fmt::Display> From<AskError<R>> for Refused {
                 Unavailable::Invalid { detail: reason.to_string() }.into()
             }
             AskError::VersionMismatch { .. } => Unavailable::Invalid { detail: "it has changed".into() }.into(),
+            other => Unavailable::Invalid { detail: other.to_string() }.into(),
         }
     }
 }

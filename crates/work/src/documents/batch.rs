@@ -104,7 +104,10 @@ async fn put(
         let options = AskOptions { idempotency: idempotency.clone(), if_version: None, timeout: Some(left) };
         match document.ask_with(command.clone(), options).await {
             Ok(answer) => return Ok(Tally::of(&answer.reply, answer.replayed)),
-            Err(AskError::Unavailable(Unavailable::Overloaded { .. })) if left > BATCH_TIME_MAX / 2 => {
+            // An owner whose setting differs hands its shard over.
+            Err(AskError::Unavailable(Unavailable::Overloaded { .. } | Unavailable::SettingDiffers { .. }))
+                if left > BATCH_TIME_MAX / 2 =>
+            {
                 tokio::time::sleep(OVERLOAD_PAUSE).await;
             }
             Err(AskError::Unavailable(unavailable)) => return Err(Failed::Unavailable(unavailable)),

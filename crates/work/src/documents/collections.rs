@@ -14,7 +14,6 @@ pub mod texts;
 pub mod value;
 
 use super::{Document, batch::BatchWriter};
-use crate::compat::queries::{SimpleFinder, SimplePositions};
 use quorate_runtime::{
     Builder,
     cluster::{Cluster, OwnedShard, OwnerService, Unavailable},
@@ -30,8 +29,6 @@ pub fn register(app: Builder) -> Builder {
         node.owner_service(|shard| Arc::new(Collections(shard)));
         node.owner_service(|shard| Arc::new(finder::Positions(shard)));
         node.owner_service(|shard| Arc::new(finder::Finder(shard)));
-        node.owner_service(|shard| Arc::new(SimplePositions(finder::Positions(shard))));
-        node.owner_service(|shard| Arc::new(SimpleFinder(finder::Finder(shard))));
         node.owner_service(|shard| Arc::new(counter::Counter(shard)));
         let handle = node.node();
         node.owner_service(move |shard| Arc::new(BatchWriter(shard, handle.clone())));

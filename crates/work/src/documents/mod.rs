@@ -44,6 +44,7 @@ pub struct State {
 
 /// A command to a document.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Command {
     /// Create the document, or replace it and its expiry.
     Put {
@@ -61,17 +62,17 @@ pub enum Command {
     Delete,
     /// Its time may be over.
     Expire,
-    /// Like `Put`, with the time of the expiry. Every member of the cluster must have protocol 4.
+    /// Like `Put`, with the time of the expiry.
     PutUntil {
         /// The whole new content.
         json: JsonText,
         /// The time of its expiry, in milliseconds since the epoch.
         expires_at_ms: u64,
     },
-    /// A JSON Patch (RFC 6902). It keeps the expiry. Every member of the cluster must have protocol 4.
+    /// A JSON Patch (RFC 6902). It keeps the expiry.
     ///
     /// The reply is `Patched`, with `{"applied": <the document>}`, or with `{"refused": <the reason>}` if the patch has
-    /// changed nothing. It is no [`Rejection`], because programs match all variants of that type.
+    /// changed nothing. It is no [`Rejection`], because stored replies have this form.
     JsonPatch {
         /// The list of operations.
         operations: JsonText,
@@ -95,6 +96,7 @@ pub struct Event {
 
 /// A document's reply to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Reply {
     /// To `Put`: there was no document before.
     Created,
@@ -108,6 +110,7 @@ pub enum Reply {
 
 /// The reason why a document refused a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
 pub enum Rejection {
     /// The document does not exist, or has expired.
     #[error("there is no such document")]

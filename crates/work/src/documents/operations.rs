@@ -67,9 +67,13 @@ fn operation(json: &str) -> Result<PatchOperation, String> {
             }
         }
     }
-    let operation: PatchOperation = serde_json::from_value(known.into()).map_err(|error| match error.to_string() {
-        text if text.starts_with("invalid type") => "`op`, `path` and `from` must be texts in valid Unicode".to_owned(),
-        text => text.chars().take(200).collect(),
+    let has_invalid_text = ["op", "path", "from"].into_iter().any(|name| known.get(name).is_some_and(Value::is_null));
+    let operation: PatchOperation = serde_json::from_value(known.into()).map_err(|error| {
+        if has_invalid_text {
+            "`op`, `path` and `from` must be texts in valid Unicode".to_owned()
+        } else {
+            error.to_string().chars().take(200).collect()
+        }
     })?;
     for pointer in source(&operation).into_iter().chain([operation.path()]) {
         if pointer.count() > DEPTH_MAX || pointer.as_str().contains(NAME_MARK) {

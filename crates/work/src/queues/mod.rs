@@ -63,6 +63,7 @@ impl Settings {
 
 /// A command to a queue.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Command {
     /// Replace all settings.
     Configure(Settings),
@@ -85,6 +86,7 @@ pub struct KeptLease {
 
 /// A queue's reply to a command.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Reply {
     /// To `Configure`: the settings after the command.
     Settings(Settings),

@@ -82,7 +82,6 @@ pub enum Op {
     RemoveTimer {
         name: Arc<str>,
     },
-    // The ops below are of protocol 4.
     Emit {
         step: Arc<str>,
         values: Vec<Json>,

@@ -69,7 +69,7 @@ pub enum Replied {
     NotYet,
     With(Answer),
     Forgotten,
-    /// The workflow has ended or restarted without a reply. From protocol 4.
+    /// The workflow has ended or restarted without a reply.
     Never,
 }
 

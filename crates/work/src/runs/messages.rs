@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Command {
     /// Create the workflow, unless it exists with the same input.
     Start(Box<Start>),
@@ -56,9 +57,9 @@ pub enum Command {
     Wake {
         resumed_at_ms: u64,
     },
-    /// Like `Start`, but an ended workflow is replaced, and the signal is held. From protocol 4.
+    /// Like `Start`, but an ended workflow is replaced, and the signal is held.
     StartOrReuse(Box<Start>),
-    /// A signal whose caller waits for a reply. From protocol 4.
+    /// A signal whose caller waits for a reply.
     Ask(Signal),
 }
 
@@ -113,6 +114,7 @@ pub struct Event {
 
 /// A change to a run. A `sequence` is the number of the fact's own event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Fact {
     Started {
         kind: Arc<str>,
@@ -258,6 +260,7 @@ impl Fact {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Reply {
     Nothing,
     /// The summary of the run. `is_new`: this command has created it, or asked for its cancellation.
@@ -283,6 +286,7 @@ pub enum Reply {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
 pub enum Rejection {
     #[error("there is no such workflow or actor")]
     NotFound,

@@ -45,6 +45,7 @@ pub struct State {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Phase {
     /// Parked.
     #[default]
@@ -95,6 +96,7 @@ pub struct Closed {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[schema(as = RunStatus)]
+#[non_exhaustive]
 pub enum Status {
     /// It waits for a worker, for its start time, or for its next attempt.
     Queued,

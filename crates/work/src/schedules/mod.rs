@@ -79,6 +79,7 @@ pub struct Plan {
 /// The rule for times at which the cluster could not enqueue the task for more than a minute.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum Missed {
     /// Leave them out.
     #[default]
@@ -100,6 +101,7 @@ pub struct Run {
 
 /// A command to a schedule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Command {
     /// Create the schedule, or replace its plan. A paused schedule stays paused.
     Put(Box<Plan>),
@@ -117,6 +119,7 @@ pub enum Command {
 
 /// A change to a schedule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Event {
     /// The whole state, after a new plan or after many events.
     Is(Box<State>),
@@ -145,6 +148,7 @@ pub enum Event {
 
 /// A schedule's reply to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Reply {
     /// The state of a schedule that `Put` has created.
     Created(Box<State>),
@@ -156,6 +160,7 @@ pub enum Reply {
 
 /// The reason why a schedule refused a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
 pub enum Rejection {
     /// The schedule does not exist, or is due for deletion.
     #[error("there is no such schedule")]

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 /// When a schedule runs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Timing {
     /// A cron expression, in a time zone of the IANA database.
     Cron {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 /// A command to a task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Command {
     /// Create the task. If it exists, change nothing and reply `CreatedBefore`.
     Create(Box<Spec>),
@@ -127,7 +128,7 @@ pub enum Command {
     },
     /// From an erasure: delete the task in any status. A running task loses its lease.
     Erase,
-    /// Like [`Command::Extend`], from a worker that names the hooks of the task. It needs format 5.
+    /// Like [`Command::Extend`], from a worker that names the hooks of the task.
     ExtendWithHooks {
         /// The token of the current lease.
         token: u64,
@@ -160,6 +161,7 @@ pub struct Event {
 
 /// A change to a task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Fact {
     /// The task was enqueued.
     Created(Box<Spec>),
@@ -237,6 +239,7 @@ pub enum Fact {
 
 /// A task's reply to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Reply {
     /// This command created the task.
     Created(Creation),
@@ -274,6 +277,7 @@ pub struct Creation {
 
 /// The reason why a task refused a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
 pub enum Rejection {
     /// The task was never created, was deleted, or is past its retention.
     #[error("there is no such task")]

@@ -18,12 +18,12 @@ pub struct NewTask {
     /// A field of 0 takes the queue's value.
     pub retry: Retry,
     pub requested_by: Option<String>,
-    /// Sent beside the task, so that a task without them can go to an owner with protocol 2.
+    /// Sent beside the task, and only if it has any.
     #[serde(skip)]
     pub extras: Extras,
 }
 
-/// The options of a new task that need protocol 3.
+/// The options of a new task that are sent beside it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Extras {
     pub key: Option<Arc<str>>,

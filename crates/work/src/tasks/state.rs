@@ -105,6 +105,7 @@ pub struct Policy {
 
 /// The stage of a task's life. Clients see a `Status` that follows from it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Phase {
     /// Until its start time, or until the next attempt.
     Waiting {
@@ -135,6 +136,7 @@ pub struct Lease {
 
 /// The way in which a task ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum End {
     /// A worker completed it.
     Succeeded,
@@ -147,6 +149,7 @@ pub enum End {
 /// The status that clients see.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum Status {
     /// The task waits for its start time.
     Scheduled,

@@ -64,8 +64,8 @@ async fn settle(cluster: &Cluster) -> Result<Option<u64>, Unavailable> {
 async fn settle_work(cluster: &quorate_runtime::Cluster) -> Result<Option<u64>, Unavailable> {
     /// Maximum time to wake the tasks that are due.
     const WAKE_TIMEOUT: Duration = Duration::from_secs(30);
-    let task_ms = crate::work::settle_tasks(cluster, WAKE_TIMEOUT).await?;
-    let run_ms = crate::work::settle_runs(cluster, WAKE_TIMEOUT).await?;
+    let task_ms = quorate_work::settle_tasks(cluster, WAKE_TIMEOUT).await?;
+    let run_ms = quorate_work::settle_runs(cluster, WAKE_TIMEOUT).await?;
     Ok(task_ms.into_iter().chain(run_ms).min())
 }
 
@@ -77,7 +77,7 @@ fn invalid() -> Problem {
 #[cfg(all(test, feature = "work"))]
 mod tests {
     use super::*;
-    use crate::{cluster::Clock, work};
+    use crate::{cluster::Clock, work::Work};
     use axum::{
         body::{Body, to_bytes},
         http::Request,
@@ -95,7 +95,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn next_stops_at_each_due_time_with_its_work_woken() {
         let (clock, hand) = Clock::movable();
-        let cluster = work::register(crate::Cluster::in_memory(1)).clock(clock).start().await.expect("a node");
+        let cluster = crate::Cluster::in_memory(1).app(Work::new()).clock(clock).start().await.expect("a node");
         let node = cluster.node_router(&quorate_http::Options::default());
         let router = route(cluster.clone(), hand).fallback_service(node);
         let began_ms = cluster.now_ms();

@@ -85,6 +85,9 @@ pub(in crate::cli::included) struct Bench {
     /// Write the receipt of each acknowledged write to this file, for `quorate verify`
     #[arg(long, value_name = "FILE")]
     pub receipts: Option<PathBuf>,
+    /// Run although the cluster has webhooks, a real gateway or other orders
+    #[arg(long)]
+    pub force: bool,
     /// Nodes, separated by commas or repeated. If there is only one, all nodes that it knows are used
     #[arg(long = "url", env = "QUORATE_URL", value_delimiter = ',', default_value = "http://127.0.0.1:8080")]
     pub urls: Vec<String>,

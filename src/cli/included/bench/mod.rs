@@ -1,7 +1,7 @@
 //! `quorate bench`: a load generator.
 //!
 //! ```text
-//! find nodes ─▶ create stock (or orders to read) ─▶ N workers, one connection each ─▶ merge ─▶ report
+//! find nodes ─▶ refuse a real shop ─▶ create stock (or orders to read) ─▶ N workers, one connection each ─▶ merge ─▶ report
 //! ```
 //!
 //! In a closed loop a slow cluster gets fewer requests: the measured rate is the one that N clients achieved, not the
@@ -13,6 +13,7 @@ mod args;
 mod arrivals;
 mod basket;
 mod consumer;
+mod guard;
 mod prepare;
 mod receipts;
 mod report;
@@ -52,6 +53,11 @@ pub(super) async fn run(args: &args::Bench) -> Result<(), Failure> {
     let trace = args.trace.as_deref().map(Trace::create).transpose()?;
     open_files::raise_limit();
     let nodes = prepare::nodes(args).await?;
+    if !args.force
+        && let Some(node) = nodes.first()
+    {
+        guard::refuse_real_shop(args, node).await?;
+    }
     output::note(&format!("preparing {} on {}", args.workload.name(), nodes.join(", ")));
     let run = prepare::run_id();
     let orders = prepare::data(args, &nodes, &run).await?;

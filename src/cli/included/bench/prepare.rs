@@ -97,7 +97,7 @@ pub(super) fn client(node: &str, args: &Bench) -> Result<Client, Failure> {
     args.credentials.client(node, TIMEOUT)
 }
 
-fn expect_success(doing: &str, answer: &Response) -> Result<(), Failure> {
+pub(super) fn expect_success(doing: &str, answer: &Response) -> Result<(), Failure> {
     if answer.is_success() { Ok(()) } else { Err(refused(doing, answer.status, &answer.body)) }
 }
 

@@ -10,9 +10,12 @@ const NUMBER_DIGITS: usize = 16;
 /// Digits of a SKU's number in its name.
 const SKU_DIGITS: usize = 6;
 
+/// The beginning of each SKU's name.
+pub(super) const SKU_PREFIX: &str = "bench-";
+
 /// The name of SKU `number`.
 pub(super) fn sku(number: u32) -> String {
-    format!("bench-{number:0SKU_DIGITS$}")
+    format!("{SKU_PREFIX}{number:0SKU_DIGITS$}")
 }
 
 /// Headers that are the same in every request.
@@ -72,7 +75,7 @@ impl Requests {
         );
         let bytes = text.into_bytes();
         let number_at = find(&bytes, format!("-{zeros}\r\n").as_bytes()).map_or(0, |at| at + 1);
-        let sku_at = find(&bytes, sku(0).as_bytes()).map_or(0, |at| at + "bench-".len());
+        let sku_at = find(&bytes, sku(0).as_bytes()).map_or(0, |at| at + SKU_PREFIX.len());
         let skus = if workload == Workload::HotSku { 1 } else { skus };
         // Each worker starts at a different SKU; all use the same order.
         let kind = Kind::Order { bytes, number_at, sku_at, skus };

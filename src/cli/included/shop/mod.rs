@@ -3,6 +3,7 @@
 mod demo;
 mod reconcile;
 mod sagas;
+mod webhooks;
 
 use super::{Commands, with_commands};
 use crate::{
@@ -18,6 +19,8 @@ enum Command {
     Sagas(sagas::Sagas),
     /// Compare the payments of a period with Stripe's records, and record what Stripe has done
     Reconcile(reconcile::Reconcile),
+    /// Resume the webhook endpoints that a restore has suspended
+    Webhooks(webhooks::Webhooks),
 }
 
 pub(super) fn add_to(mut program: Program) -> Program {
@@ -32,6 +35,7 @@ impl Commands for Command {
             Self::Demo(args) => block_on(&multi_threaded()?, demo::run(args)),
             Self::Sagas(args) => block_on(&single_threaded()?, sagas::run(&args)),
             Self::Reconcile(args) => block_on(&single_threaded()?, reconcile::run(&args)),
+            Self::Webhooks(args) => block_on(&single_threaded()?, webhooks::run(&args)),
         }
     }
 }

@@ -10,8 +10,6 @@ from .markdown import table
 from .source import Binary, SourceError, comment_text, rust_files
 
 STRUCT = re.compile(r"deny_unknown_fields.*\n(?:#\[.*\n)*pub struct \w+ \{\n((?:.*\n)*?)\}")
-# The released structs get no new fields, so further keys of a section are in a struct of this file.
-ADDED = "crates/runtime/src/config/added.rs"
 FIELD = re.compile(r"((?:^    (?:///|#\[).*\n)*)    (?:pub\S* )?(\w+):", re.MULTILINE)
 # The binary lowers this default on a machine that allows few open files, so the page takes it from the source.
 FITTED_TO_MACHINE = "http.connections_max"
@@ -38,10 +36,9 @@ def render(root: Path, binary: Binary) -> str:
 
 def blocks(root: Path, known: list[Struct], section: Section, prefix: str) -> Iterator[str]:
     """The table of a section's keys, and then its inner sections, all in the order of the source."""
-    added = added_keys(root, prefix)
-    struct = struct_of(known, {name: value for name, value in section.items() if name not in added}, prefix)
+    struct = struct_of(known, section, prefix)
     rows, inner = [], []
-    for name, comment in (struct.comments | added).items():
+    for name, comment in struct.comments.items():
         key, default = prefix + name, section[name]
         if not comment.endswith("."):
             raise SourceError(f"{struct.file}: `{name}` needs a comment of whole sentences, for the key {key}")
@@ -60,12 +57,6 @@ def structs(root: Path) -> Iterator[Struct]:
     for file, text in rust_files(root):
         for body in STRUCT.findall(text):
             yield Struct(file, comments_of(body))
-
-
-def added_keys(root: Path, prefix: str) -> dict[str, str]:
-    name = "Added" + prefix.title().replace(".", "")
-    found = re.search(rf"struct {name} \{{\n((?:.*\n)*?)\}}", (root / ADDED).read_text())
-    return comments_of(found[1]) if found else {}
 
 
 def comments_of(body: str) -> dict[str, str]:

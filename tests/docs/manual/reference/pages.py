@@ -28,7 +28,7 @@ def refresh(root: Path, name: str, generated: str, *, write: bool) -> str:
 
 
 def find(root: Path, name: str) -> Path:
-    """The page with this file name. A page in a folder takes precedence over one that only forwards to it."""
+    """The page with this file name. Of several, it is the one in the deepest folder."""
     found = list((root / "docs").rglob(name))
     if not found:
         raise SourceError(f"the manual has no page {name}")
@@ -39,7 +39,8 @@ def link(root: Path, page: Path, mention: re.Match[str]) -> str:
     """The text of the link is the heading to which it leads."""
     if not mention["name"]:
         return mention[0]
-    target, anchor = find(root, mention["name"]), mention["anchor"]
+    written = root / mention[0].partition("#")[0]
+    target, anchor = written if written.is_file() else find(root, mention["name"]), mention["anchor"]
     # A section that has moved leaves its anchor in front of a link to its new page.
     if moved := re.search(rf'<a id="{anchor}"></a>\[[^]]*\]\(([^)#]+)#([\w-]+)\)', target.read_text()):
         target, anchor = target.parent / moved[1], moved[2]

@@ -105,7 +105,8 @@ async fn two_shops_with_the_same_ids_share_an_account() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn payment_that_an_older_version_has_prepared_keeps_its_keys() {
-    use quorate::shop::{Payment, gateway::messages::GatewayResponse, payment::Command};
+    use quorate::shop::{Payment, gateway::messages::GatewayResponse};
+    use quorate_shop::payment::Command;
     let at = Setup::start(Kind::Stripe).await;
     at.stripe.books().faults = vec![("/payment_intents", Fault::Refused)];
     let path = at.create("/v1/payments", &payment(1999, "USD", "pm_ok")).await;

@@ -59,7 +59,7 @@ impl Stripe {
         let router = Router::new().fallback(answer).with_state(books.clone());
         let serving = tokio::spawn(async move {
             let options = quorate::http::Options::default();
-            quorate::http::serve(listener, router, &options, std::future::pending::<()>()).await.expect("it serves");
+            quorate_http::serve(listener, router, &options, std::future::pending::<()>()).await.expect("it serves");
         });
         Self { url, books, serving }
     }

@@ -60,7 +60,7 @@ async fn expired_tasks_push_no_failure_out_of_the_dead_letters() {
     let expire = async || {
         let id = enqueue(&shop, json!({"queue": "mail", "payload": 0, "deadline": "10m"})).await;
         hand.advance(Duration::from_secs(3600));
-        let woken = shop.cluster.entity::<quorate::work::tasks::Task>(id).changed(1, Duration::from_secs(20)).await;
+        let woken = shop.cluster.entity::<quorate_work::tasks::Task>(id).changed(1, Duration::from_secs(20)).await;
         assert_eq!(woken.expect("a healthy cluster answers").version, 2);
     };
     let failed = fail(&shop, &json!({"queue": "mail", "payload": "real"})).await;

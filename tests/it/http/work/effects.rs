@@ -36,7 +36,7 @@ impl Entity for Album {
             Command::Add(name) => {
                 let once = Retry { attempts_max: 1, ..Retry::default() };
                 let picture = Picture { name: name.clone(), bytes: 0 };
-                Decision::reply(()).with(Effect::task_with_retry("thumbs", name, picture, once))
+                Decision::reply(()).with(Effect::job_with_retry("thumbs", name, picture, once))
             }
             Command::Made(picture) => Decision::accept(vec![picture], ()),
         }

@@ -27,7 +27,7 @@ async fn stopped_server() -> Draining {
     });
     let found = received.clone();
     let stop = async move { _ = received.changed().await };
-    quorate::http::serve(listener, router, &Options::default(), stop).await.expect("it serves");
+    quorate_http::serve(listener, router, &Options::default(), stop).await.expect("it serves");
     found.borrow().clone().expect("the server has had a request")
 }
 
@@ -104,8 +104,8 @@ async fn requests_keep_their_first_answers_after_their_tasks_are_deleted() {
     set_retention(&shop, "48h").await;
     hand.advance(HOUR);
     for task in &leased {
-        let task = shop.cluster.entity::<quorate::work::tasks::Task>(task["id"].as_str().expect("an id"));
-        task.ask(quorate::work::tasks::Command::Wake).await.expect("a healthy cluster answers");
+        let task = shop.cluster.entity::<quorate_work::tasks::Task>(task["id"].as_str().expect("an id"));
+        task.ask(quorate_work::tasks::Command::Wake).await.expect("a healthy cluster answers");
     }
     for (path, key, body, status, first) in sent {
         let again = post(&shop, &path, &key, &body).await.is(status);

@@ -144,6 +144,6 @@ fn text_of(bytes: usize) -> Value {
 
 /// The number of events that a run keeps.
 async fn events(shop: &Shop, id: &str) -> usize {
-    let run = shop.cluster.entity::<quorate::work::runs::Run>(id);
+    let run = shop.cluster.entity::<quorate_work::runs::Run>(id);
     run.history(0, 1000, Consistency::Linearizable).await.expect("a history").len()
 }

@@ -4,7 +4,7 @@ use super::super::{documented, session::not_run};
 
 #[test]
 fn every_route_of_tasks_has_a_curl_that_is_run() {
-    let description = serde_json::to_value(quorate::work::openapi::description()).expect("JSON");
+    let description = serde_json::to_value(quorate_work::openapi::description()).expect("JSON");
     let paths = description["paths"].as_object().expect("paths").iter();
     let routes = paths.flat_map(|(path, methods)| {
         let methods = methods.as_object().expect("methods").keys();

@@ -1,8 +1,9 @@
 //! Lists while some nodes lack the newest one.
 
-use crate::http::{PATIENCE, Shop, router};
-use quorate::{cluster::Environment, prelude::*};
-use quorate_net::transport::{PROTOCOLS, memory::Network};
+use crate::http::PATIENCE;
+use quorate::prelude::*;
+use quorate_net::transport::memory::Network;
+use quorate_runtime::cluster::Environment;
 use quorate_storage::MemoryStorage;
 use std::{sync::Arc, time::Duration};
 
@@ -38,13 +39,12 @@ async fn start(network: &Network, name: &str, app: fn(Builder) -> Builder) -> Cl
     config.node.seeds = NODES.map(String::from).into();
     config.cluster.shards = 1;
     let environment = Environment { storage: Arc::new(MemoryStorage::new()), network: network.clone(), gossip: None };
-    app(quorate::shop::register(Cluster::simulated(config, environment))).start().await.expect("the node starts")
+    app(Cluster::simulated(config, environment)).start().await.expect("the node starts")
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_the_added_list_waits_for_the_last_node() {
+async fn older_list_works_while_some_nodes_lack_an_added_one() {
     let network = Network::new();
-    network.set_next_protocol("n1", *PROTOCOLS.start());
     let old = start(&network, "n1", Builder::entity::<Note<1>>).await;
     let new = start(&network, "n2", Builder::entity::<Note<2>>).await;
     let third = start(&network, "n3", Builder::entity::<Note<2>>).await;
@@ -59,10 +59,5 @@ async fn only_the_added_list_waits_for_the_last_node() {
         assert_eq!(old.list::<Note<1>>(&all).await.expect("the old node lists").data.len(), 1);
         assert_eq!(new.list::<Note<2>>(&all).await.expect("the new node lists").data.len(), 1);
     }
-    let shop = Shop { routers: vec![router(new.clone())], cluster: new };
-    shop.get("/v1/orders?to_ship=true").await_answer().await.is(200);
-    for path in ["/v1/orders", "/v1/orders/export"] {
-        assert_eq!(shop.get(&format!("{path}?payment_status=due")).problem().await.1, "upgrading");
-    }
-    tokio::join!(old.shutdown(), shop.stop(), third.shutdown());
+    tokio::join!(old.shutdown(), new.shutdown(), third.shutdown());
 }

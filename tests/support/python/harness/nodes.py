@@ -11,10 +11,11 @@ from .waiting import retry_until
 class Nodes(Servers):
     """The nodes run until the `with` block ends. Their data and logs are in a temporary directory."""
 
-    def __init__(self, binary, settings=(), folder=None, count=3):
+    def __init__(self, binary, settings=(), folder=None, count=3, link_host="127.0.0.1"):
         super().__init__(Path(tempfile.mkdtemp(prefix="quorate-", dir=folder)))
         self.binary, self.settings = binary, [part for one in settings for part in ("--set", one)]
         self.count = count
+        self.link_host = link_host
         self.ports = [(free_ports(1), free_ports(1)) for _ in range(count)]
         self.processes = [None] * count
         self.tls: ssl.SSLContext | None = None
@@ -29,10 +30,10 @@ class Nodes(Servers):
 
     def start_node(self, i):
         cluster, web = self.ports[i]
-        name, seeds = f"n{i + 1}", ",".join(f"127.0.0.1:{cluster}" for cluster, _ in self.ports)
+        name, seeds = f"n{i + 1}", ",".join(f"{self.link_host}:{cluster}" for cluster, _ in self.ports)
         self.processes[i] = self.start(
-            name, self.binary, "node", "--name", name, "--listen", f"127.0.0.1:{cluster}", "--http", f"127.0.0.1:{web}",
-            "--data-dir", self.folder / name, "--seeds", seeds, *self.settings,
+            name, self.binary, "node", "--name", name, "--listen", f"{self.link_host}:{cluster}",
+            "--http", f"127.0.0.1:{web}", "--data-dir", self.folder / name, "--seeds", seeds, *self.settings,
             # The nodes share the cores, as those of `quorate dev` do.
             env={"TOKIO_WORKER_THREADS": str(max(2, os.cpu_count() // self.count))})
 
@@ -72,10 +73,11 @@ class Nodes(Servers):
 
 @contextlib.contextmanager
 def ready_nodes(
-    binary: str | Path, settings: Sequence[str] = (), folder: str | Path | None = None, count: int = 3
+    binary: str | Path, settings: Sequence[str] = (), folder: str | Path | None = None, count: int = 3,
+    link_host: str = "127.0.0.1",
 ) -> Iterator[Nodes]:
     """Starts nodes, and waits until each shard has an owner. Their data and logs stay only after a failure."""
-    with Nodes(binary, settings, folder, count) as nodes:
+    with Nodes(binary, settings, folder, count, link_host) as nodes:
         nodes.start_all()
         nodes.all_shards_owned()
         yield nodes

@@ -12,7 +12,7 @@ from datetime import datetime
 from typing import Any, get_args, get_origin
 
 from ..durable.kinds import Kind, KindApp
-from ..durable.receivers import Method as Method
+from ..durable.receivers import Method
 from ..values.codecs import Codec, Scope, codec_of, resolve
 from ..values.spans import Span, span_text
 

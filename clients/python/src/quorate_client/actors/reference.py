@@ -3,24 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from typing import Any, Concatenate, Generic, NamedTuple, ParamSpec, Protocol, TypeVar, overload
+from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
 
 from ..current import tracing
 from ..durable.call_options import NO_OPTIONS
 from ..durable.kinds import after_commit, at_once, either, path_of
-from ..durable.receivers import ActorMethod as ActorMethod
-from ..durable.receivers import Method
+from ..durable.receivers import ActorMethod, Method
 from ..durable.replies import reply_to
 from ..durable.targets import op_for
 from ..durable.turns import send_with_turn
 from ..durable.types import ActorInfo
 from ..durable.values import time_of
-from ..tasks.repeats import in_any_form
 from ..transport.client import Client
-from ..transport.http import Caller, conditions, decode, encode, prefer
+from ..transport.http import Caller, conditions, decode, encode, fresh_key, prefer
 from ..values.either import Either
 from ..values.envelopes import opened, sealed_call
-from ..values.models import Use
 from .actor_class import ActorDef
 
 P = ParamSpec("P")
@@ -31,11 +28,6 @@ A_co = TypeVar("A_co", covariant=True)
 
 class _HasState(Protocol[S]):
     state: S
-
-
-class _Content(NamedTuple):
-    body: bytes
-    body_of: Callable[[Use], bytes]
 
 
 class ActorRef(Generic[A_co]):
@@ -85,7 +77,9 @@ class ActorRef(Generic[A_co]):
         ):
             return at_once(None)
         known, content = self._message(method, args, kwargs)
-        return after_commit(self._app, lambda caller: self._post(caller, known, content, wait=0), None)
+        return after_commit(
+            self._app, lambda caller: self._post(caller, known, content, self._idempotency_key, wait=0), None
+        )
 
     def method(self, method: Callable[Concatenate[A_co, P], Any]) -> ActorMethod[P]:
         """A target for a workflow or another actor: `ctx.send(Cart.ref(key).method(Cart.add), "mug", 1)`."""
@@ -125,28 +119,26 @@ class ActorRef(Generic[A_co]):
 
     def _message(
         self, method: Callable[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any]
-    ) -> tuple[Method, _Content]:
+    ) -> tuple[Method, bytes]:
         known = self._definition.method(method)
-        return known, _Content(encode(known.dump(args, kwargs)), lambda use: encode(known.dump(args, kwargs, use)))
+        return known, encode(known.dump(args, kwargs))
 
-    async def _post(self, caller: Caller, method: Method, content: _Content, *, wait: int) -> Any:
-        path, headers = self._path("calls", method.name), conditions(self._idempotency_key) | prefer(wait)
+    async def _post(self, caller: Caller, method: Method, content: bytes, key: str | None, *, wait: int) -> Any:
+        path, headers = self._path("calls", method.name), conditions(key) | prefer(wait)
         headers |= tracing.current_context()
+        if caller.codec is not None:
+            content = encode(await sealed_call(caller.codec, decode(content)))
+        return await caller.request("POST", path, content=content, headers=headers, wait=wait, queue=self.kind)
 
-        async def send(body: bytes) -> Any:
-            if caller.codec is not None:
-                body = encode(await sealed_call(caller.codec, decode(body)))
-            return await caller.request("POST", path, content=body, headers=headers, wait=wait, queue=self.kind)
-
-        return await (in_any_form(send, *content) if self._idempotency_key else send(content.body))
-
-    async def _reply(self, caller: Caller, method: Method, content: _Content) -> Any:
+    async def _reply(self, caller: Caller, method: Method, content: bytes) -> Any:
         if self._definition.is_in_turn():
             raise RuntimeError("an actor cannot wait for an actor; use self.send(…), and have the answer sent back")
         late = f"{self.kind}/{self.key} has not answered `{method.name}`"
+        key = self._idempotency_key or fresh_key()
         return await reply_to(
             caller,
-            lambda wait: self._post(caller, method, content, wait=wait),
+            lambda wait: self._post(caller, method, content, key, wait=wait),
+            key=key,
             kind=self.kind,
             path=self._path(),
             timeout=self._timeout,

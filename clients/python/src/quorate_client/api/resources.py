@@ -11,6 +11,7 @@ from typing_extensions import TypedDict, Unpack
 
 from ..errors import VersionMismatchError
 from ..transport.http import Caller, conditions, encode
+from ..transport.outcome import Write
 from ..types import DocumentInfo, Json, Page, QueueInfo, ScheduleInfo, TaskInfo, TaskStatus
 from ..values.either import may_block
 from ..values.spans import Span, span_text
@@ -148,9 +149,9 @@ class Schedules:
         return await self._caller.write(ScheduleInfo, "POST", f"{self._path(name)}/resume")
 
     @may_block
-    async def trigger(self, name: str) -> ScheduleInfo:
+    async def trigger(self, name: str, *, idempotency_key: str | None = None) -> ScheduleInfo:
         """Creates a task now. `last_task_id` of the answer names it."""
-        return await self._caller.write(ScheduleInfo, "POST", f"{self._path(name)}/trigger")
+        return await self._caller.write(ScheduleInfo, "POST", f"{self._path(name)}/trigger", key=idempotency_key)
 
     @staticmethod
     def _path(name: str) -> str:
@@ -182,6 +183,7 @@ class Documents:
         *,
         ttl: Span | None = None,
         if_version: int | None = None,
+        idempotency_key: str | None = None,
     ) -> int:
         """Creates or replaces a document, and returns its version. After `ttl` it is deleted."""
         response = await self._caller.send(
@@ -189,15 +191,21 @@ class Documents:
             self._path(collection, document_id),
             params=None if ttl is None else {"ttl": span_text(ttl)},
             content=encode(document),
-            headers=conditions(if_version=if_version),
+            headers=conditions(idempotency_key, if_version),
         )
         return version(response)
 
     async def patch(
-        self, collection: str, document_id: str, changes: Mapping[str, Json], *, if_version: int | None = None
+        self,
+        collection: str,
+        document_id: str,
+        changes: Mapping[str, Json],
+        *,
+        if_version: int | None = None,
+        idempotency_key: str | None = None,
     ) -> Json:
         """Changes some members, and returns the whole document. `None` removes a member (RFC 7396)."""
-        headers = {"content-type": "application/merge-patch+json", **conditions(if_version=if_version)}
+        headers = {"content-type": "application/merge-patch+json", **conditions(idempotency_key, if_version)}
         path = self._path(collection, document_id)
         return (await self._caller.send("PATCH", path, content=encode(changes), headers=headers)).json()
 
@@ -208,28 +216,34 @@ class Documents:
         operations: Sequence[Mapping[str, Json]],
         *,
         if_version: int | None = None,
+        idempotency_key: str | None = None,
     ) -> Json:
         """Applies all operations (RFC 6902) or none, and returns the whole document.
 
         A failed `test` or a missing path raises `ConflictError`.
         """
-        headers = {"content-type": "application/json-patch+json", **conditions(if_version=if_version)}
+        headers = {"content-type": "application/json-patch+json", **conditions(idempotency_key, if_version)}
         path = self._path(collection, document_id)
         return (await self._caller.send("PATCH", path, content=encode(operations), headers=headers)).json()
 
     async def put_many(self, collection: str, documents: Mapping[str, Json]) -> None:
         """Creates or replaces documents by their ids, in few requests. After an error, some of them may be stored."""
         path, entries, size = f"/v1/documents/{quote(collection, safe='')}", [], 0
-        for number, (document_id, document) in enumerate(documents.items(), 1):
-            entries.append(encode({"id": document_id, "document": document}))
-            size += len(entries[-1])
-            if len(entries) == BATCH_DOCUMENTS or size >= BATCH_BYTES or number == len(documents):
-                content = b'{"documents":[%s]}' % b",".join(entries)
-                await self._caller.send("PATCH", path, content=content, headers=conditions())
-                entries, size = [], 0
+        with Write(None) as write:
+            for number, (document_id, document) in enumerate(documents.items(), 1):
+                entries.append(encode({"id": document_id, "document": document}))
+                size += len(entries[-1])
+                if len(entries) == BATCH_DOCUMENTS or size >= BATCH_BYTES or number == len(documents):
+                    content = b'{"documents":[%s]}' % b",".join(entries)
+                    await self._caller.request("PATCH", path, content=content, headers=conditions(), in_parts=True)
+                    write.took_effect()
+                    entries, size = [], 0
 
-    async def delete(self, collection: str, document_id: str, *, if_version: int | None = None) -> None:
-        await self._caller.write(object, "DELETE", self._path(collection, document_id), if_version=if_version)
+    async def delete(
+        self, collection: str, document_id: str, *, if_version: int | None = None, idempotency_key: str | None = None
+    ) -> None:
+        path = self._path(collection, document_id)
+        await self._caller.write(object, "DELETE", path, key=idempotency_key, if_version=if_version)
 
     async def list(self, collection: str, *, limit: int = 20, starting_after: str | None = None) -> Page[DocumentInfo]:
         """Sorted by id."""

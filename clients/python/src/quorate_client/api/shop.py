@@ -142,8 +142,8 @@ class Orders:
     ) -> Order:
         """Cancels and refunds units that are not shipped: `items`, or all of them. `restock=False` writes them off.
 
-        `refund` replaces the computed amount, and may be 0.
-        Pass `strict=True`. Without it, the call resolves an order that needs attention, and may not cancel it.
+        `refund` replaces the computed amount, and may be 0. If the whole order needs attention, the call raises
+        `ConflictError`. Use `resolve` then, or pass `strict=True` to cancel the order nevertheless.
         """
         body = {
             "items": items,
@@ -223,7 +223,6 @@ class Orders:
 
         `refund` replaces the computed amount, and may be 0.
         """
-        # Defaults are left out, because older nodes refuse these members.
         body = {
             "items": items,
             "reason": reason,
@@ -364,13 +363,14 @@ class Inventory:
         `on_hand`, `location` and `backorder_limit`.
         """
         named = {f"column.{field}": header for field, header in (columns or {}).items()}
-        response = await self._caller.send(
+        response = await self._caller.request(
             "POST",
             "/v1/inventory/import",
             params={**named, "dry_run": True} if dry_run else named,
             content=table,
             headers={"content-type": media_type, **conditions(idempotency_key)},
             wait=IMPORT_TIMEOUT,
+            in_parts=not dry_run,
         )
         return cast(ImportedStock, response.json())
 

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from ..app import Quorate
 from ..current import framework
-from ..worker.django_project import ENTRIES as ENTRIES
-from ..worker.django_project import set_up as set_up
 
 
 def find_app() -> Quorate:

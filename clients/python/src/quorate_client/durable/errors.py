@@ -77,11 +77,6 @@ class WorkflowCancelledError(_WorkflowError, TaskCancelledError):
     """A workflow was cancelled. `info` is its last state."""
 
 
-# Recorded errors then name them as programs import them.
-for _kind in (Fail, Cancelled, Reject, StepFailedError, ChildFailedError):
-    _kind.__module__ = "quorate_client"
-
-
 def error_text(error: Json) -> str:
     """Workers record errors as `{type, message, traceback?}`, and the cluster its own as text."""
     if isinstance(error, dict) and isinstance(error.get("message"), str):

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from ..tasks.task import Signature, Task
 from ..transport.http import fresh_key
 from ..values.codecs import plain
-from ..values.models import Use, without_marks
+from ..values.models import without_marks
 from ..values.parameters import Parameters
 from ..values.spans import span_text
 from .call_options import Options
@@ -22,9 +22,6 @@ from .startable import Startable
 from .values import LARGE_BYTES_MAX, VALUE_BYTES_MAX, check_size, digest, limit_of
 
 log = logging.getLogger("quorate.worker")
-
-_HASHED: Use = "0.1.3"
-"""Journals have the hash of models with all their fields."""
 
 
 class Target(NamedTuple):
@@ -43,7 +40,7 @@ def op_for(target: object, args: Sequence[Any], kwargs: Mapping[str, Any], optio
         return _workflow(target, args, kwargs, options)
     if isinstance(target, ActorMethod):
         to = {"actor": {"kind": target.kind, "key": target.key}, **target.method.message(args, kwargs)}
-        hashed = ArgumentsHash.of(without_marks(to | target.method.dump(args, kwargs, _HASHED)), (args, kwargs))
+        hashed = ArgumentsHash.of(without_marks(to | target.method.dump(args, kwargs, "hashed")), (args, kwargs))
         return Target(target.method.task.name, {"op": "send", "to": to}, hashed)
     if isinstance(target, Inbox):
         if kwargs or len(args) > 1:
@@ -69,7 +66,7 @@ def _task(task: Task[..., Any, Any], args: Sequence[Any], kwargs: Mapping[str, A
     op = task_op(signature)
     if options.timeout is not None:
         op["task"]["deadline"] = span_text(options.timeout)
-    payload = json.loads(signature.with_use(_HASHED).encode())["payload"]
+    payload = json.loads(signature.with_use("hashed").encode())["payload"]
     hashed = ArgumentsHash.of(without_marks(payload), (args, kwargs))
     return Target(task.name, op, hashed, task.parameters)
 
@@ -87,7 +84,7 @@ def _workflow(
         workflow = workflow.with_options(deadline=options.timeout)
     key, data = workflow.options.get("key"), workflow.dump_input(args, kwargs)
     check_size(f"the call of `{workflow.name}`", data, limit_of(workflow.app, LARGE_BYTES_MAX))
-    whole = without_marks(workflow.dump_input(args, kwargs, _HASHED))
+    whole = without_marks(workflow.dump_input(args, kwargs, "hashed"))
     hashed = ArgumentsHash.of([workflow.name, key, whole], (args, kwargs))
     # The cluster makes up a key, but the lane depends on it.
     if key is None and len(workflow.lanes) > 1:

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any, cast
+from typing import cast
 
 from ..transport.batches import fitting
 from ..transport.http import Caller, decode, encode, fresh_key
+from ..transport.outcome import Write
 from ..types import TaskInfo
 from ..values.envelopes import ValueCodec, each, sealed_call
-from ..values.models import RELEASED_ARGUMENTS
-from .repeats import in_any_form
-from .task import Signature, encode_all
 
 PREFIXES_MAX = 1000
 """Queues whose prefix for keys is remembered."""
@@ -32,14 +30,19 @@ async def enqueue(caller: Caller, task: bytes, key: str | None = None, *, queue:
 async def enqueue_batch(
     caller: Caller, tasks: Sequence[bytes], key: str | None = None, *, queue: str = ""
 ) -> list[TaskInfo]:
-    """If a task is invalid, none is enqueued."""
+    """If a task is invalid, none is enqueued.
+
+    Without `key`, the tasks have different callers. An error then has no key, because none could repeat the request.
+    """
     if len(tasks) == 1:
         return [await enqueue(caller, tasks[0], key, queue=queue)]
     if caller.codec is not None:
         tasks = await each(_sealed, caller.codec, tasks)
     content = b'{"tasks":[' + b",".join(tasks) + b"]}"
     headers = {"idempotency-key": key or fresh_key()}
-    answer = await caller.request("POST", "/v1/tasks/batch", content=content, headers=headers, queue=queue)
+    with Write(key):
+        path = "/v1/tasks/batch"
+        answer = await caller.request("POST", path, content=content, headers=headers, queue=queue, in_parts=True)
     return cast("list[TaskInfo]", answer.json()["tasks"])
 
 
@@ -47,35 +50,15 @@ async def enqueue_all(caller: Caller, tasks: Iterable[bytes], key: str | None) -
     """Uses as few requests as possible. If a task is invalid, the ones before it may be enqueued."""
     left = list(tasks)
     enqueued: list[TaskInfo] = []
-    while left:
-        count = fitting(left)
-        # The same tasks are always split in the same way.
-        enqueued += await enqueue_batch(caller, left[:count], key and f"{key}.{len(enqueued)}")
-        left = left[count:]
+    key = key or fresh_key()
+    with Write(key) as write:
+        while left:
+            count = fitting(left)
+            # The same tasks are always split in the same way.
+            enqueued += await enqueue_batch(caller, left[:count], f"{key}.{len(enqueued)}")
+            write.took_effect()
+            left = left[count:]
     return enqueued
-
-
-async def enqueue_call(caller: Caller, call: Signature[Any], task: bytes) -> TaskInfo:
-    """`task` is the encoded `call`."""
-    key = call.options.get("idempotency_key")
-    return await in_any_form(
-        lambda body: enqueue(caller, body, key, queue=call.queue),
-        task,
-        lambda use: call.with_use(use).request(traced=False) if key else task,
-        RELEASED_ARGUMENTS,
-    )
-
-
-async def enqueue_calls(
-    caller: Caller, calls: Sequence[Signature[Any]], tasks: list[bytes], key: str | None
-) -> list[TaskInfo]:
-    """`tasks` are the encoded `calls`."""
-    return await in_any_form(
-        lambda bodies: enqueue_all(caller, bodies, key),
-        tasks,
-        lambda use: encode_all(call.with_use(use) for call in calls) if key else tasks,
-        RELEASED_ARGUMENTS,
-    )
 
 
 async def _sealed(codec: ValueCodec | None, task: bytes) -> bytes:

@@ -20,14 +20,7 @@ from .celery import celery_arguments
 from .limits import check_request
 from .names import find
 from .options import TaskOptions, check, new_task, resolve
-from .result import LAST_ANSWER as LAST_ANSWER
-from .result import POLL_PAUSE as POLL_PAUSE
-from .result import WAIT_MAX as WAIT_MAX
-from .result import AsyncResult as AsyncResult
-from .result import ResultApp
-from .result import ended as ended
-from .result import has_loop as has_loop
-from .result import unanswered as unanswered
+from .result import AsyncResult, ResultApp
 
 P = ParamSpec("P")
 R = TypeVar("R")

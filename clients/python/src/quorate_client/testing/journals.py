@@ -14,9 +14,6 @@ from ..workflows.journal import Journal
 from ..workflows.playback import Playback
 from ..workflows.stored import opened_entry
 
-PATIENCE_SECONDS = 0.0
-"""Deprecated, and without effect."""
-
 
 class ReplayError(AssertionError):
     """A run with this journal would be blocked by today's code."""

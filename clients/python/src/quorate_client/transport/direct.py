@@ -18,7 +18,7 @@ import time
 import urllib.parse
 import urllib.request
 import weakref
-from collections.abc import Generator
+from collections.abc import Generator, Iterator
 from typing import NamedTuple, TypeVar, cast
 
 import httpx
@@ -108,10 +108,11 @@ class Connections:
         origin, connection = exchange.origin, self._take(exchange.origin)
         try:
             if connection is None:
-                tls = self._tls_for(origin)
-                connection = _Connection(_connect(origin, exchange.connect_timeout), tls)
-                while tls and (flight := tls.next_flight()) is not None:
-                    _converse(connection.socket, flight, tls.read_flight(), exchange.connect_timeout)
+                with _connecting():
+                    tls = self._tls_for(origin)
+                    connection = _Connection(_connect(origin, exchange.connect_timeout), tls)
+                    while tls and (flight := tls.next_flight()) is not None:
+                        _converse(connection.socket, flight, tls.read_flight(), exchange.connect_timeout)
             answer = _converse(connection.socket, *connection.conversation(exchange.request), exchange.timeout)
             finished, connection = connection, None
             return self._finish(origin, finished, *answer)
@@ -126,10 +127,11 @@ class Connections:
         origin, connection = exchange.origin, self._take(exchange.origin)
         try:
             if connection is None:
-                tls = self._tls_for(origin)
-                connection = _Connection(await asyncio.wait_for(_connect_async(origin), exchange.connect_timeout), tls)
-                while tls and (flight := tls.next_flight()) is not None:
-                    await _converse_async(connection.socket, flight, tls.read_flight(), exchange.connect_timeout)
+                with _connecting():
+                    tls, timeout = self._tls_for(origin), exchange.connect_timeout
+                    connection = _Connection(await asyncio.wait_for(_connect_async(origin), timeout), tls)
+                    while tls and (flight := tls.next_flight()) is not None:
+                        await _converse_async(connection.socket, flight, tls.read_flight(), timeout)
             request, reading = connection.conversation(exchange.request)
             poll = exchange.poll
             with poll.in_progress(connection.socket) if poll else contextlib.nullcontext():
@@ -189,6 +191,15 @@ def _is_open(connection: socket.socket) -> bool:
     except OSError as error:
         return isinstance(error, BlockingIOError)
     return False
+
+
+@contextlib.contextmanager
+def _connecting() -> Iterator[None]:
+    """As in httpx, `ConnectError` tells that no byte of the request was sent."""
+    try:
+        yield
+    except (OSError, asyncio.TimeoutError) as error:
+        raise httpx.ConnectError(str(error) or "timed out") from error
 
 
 def _connect(origin: Origin, timeout: float) -> socket.socket:

@@ -28,6 +28,7 @@ from ..values.envelopes import ValueCodec
 from ..values.keys import header_key
 from .direct import Connections, Exchange, origin_of
 from .long_poll import LongPoll
+from .outcome import Write
 from .overload import OVERLOAD_SECONDS, RetryBudget, overload_seconds
 from .retries import RETRIED, Nodes, Retries
 from .wire import Answer, as_response, request_bytes
@@ -290,16 +291,19 @@ class Caller:
         queue: str = "",
         holds_lease: bool = False,
         poll: LongPoll | None = None,
+        in_parts: bool = False,
     ) -> Answer | httpx.Response:
         """`timeout` limits all attempts together. `wait` is time that the node waits on purpose; it comes on top.
 
         A request about a `queue` prefers the node that owns it. A worker's request that `holds_lease` outlasts a
-        rush, and does not wait for the retries of other requests. With `poll`, the caller can end the wait.
+        rush, and does not wait for the retries of other requests. With `poll`, the caller can end the wait. A write
+        `in_parts` may be partly done when it is refused.
         """
         refuse_in_workflow()
         headers = {**self._headers, **(headers or {})}
         if content is not None:
             headers.setdefault("content-type", "application/json")
+        write = Write(headers.get("idempotency-key"), in_parts=in_parts)
         if "idempotency-key" in headers:
             headers["idempotency-key"] = header_key(headers["idempotency-key"])
         target = _target(path, params)
@@ -307,37 +311,40 @@ class Caller:
         began = time.monotonic()
         deadline = began + (self.timeout if timeout is None else timeout) + wait
         retries = None
-        while True:
-            node = self.nodes.of(queue)
-            error: ApiError | NodesUnreachableError
-            is_queued = isinstance(self.io, AsyncIO) and self.io.is_full(waits=wait > 0)
-            queued_at = time.monotonic() if is_queued else None
-            try:
-                response = await self._attempt(node, method, target, headers, content, attempt, wait, poll)
-                if 200 <= response.status_code < 300:
-                    if queue and FORWARDED in response.headers:
-                        self.nodes.forwarded(queue, node, time.monotonic())
-                    self._budget.succeeded()
-                    return response
-                error = ApiError.of(as_response(response))
-                if response.status_code not in RETRIED:
+        with write:
+            while True:
+                node = self.nodes.of(queue)
+                error: ApiError | NodesUnreachableError
+                is_queued = isinstance(self.io, AsyncIO) and self.io.is_full(waits=wait > 0)
+                queued_at = time.monotonic() if is_queued else None
+                try:
+                    response = await self._attempt(node, method, target, headers, content, attempt, wait, poll)
+                    if 200 <= response.status_code < 300:
+                        if queue and FORWARDED in response.headers:
+                            self.nodes.forwarded(queue, node, time.monotonic())
+                        self._budget.succeeded()
+                        return response
+                    error = ApiError.of(as_response(response))
+                    was_sent = True
+                except (httpx.TimeoutException, httpx.NetworkError, httpx.RemoteProtocolError) as failure:
+                    error = NodesUnreachableError(f"{node} did not answer: {str(failure) or type(failure).__name__}")
+                    was_sent = not isinstance(failure, httpx.ConnectError | httpx.ConnectTimeout)
+                if was_sent and method != "GET":
+                    write.failed(error)
+                if (isinstance(error, ApiError) and error.status not in RETRIED) or (poll and poll.is_ended):
                     raise error
-            except (httpx.TimeoutException, httpx.NetworkError, httpx.RemoteProtocolError) as failure:
-                error = NodesUnreachableError(f"{node} did not answer: {str(failure) or type(failure).__name__}")
-            if poll and poll.is_ended:
-                raise error
-            if retries is None:
-                seconds = OVERLOAD_SECONDS if holds_lease else overload_seconds(has_timeout=timeout is not None)
-                retries = Retries(deadline=deadline, nodes=len(self.nodes.urls), overload_deadline=began + seconds)
-            is_refused = isinstance(error, ApiError) and error.status == 429
-            if is_refused:
-                self.nodes.pass_over(node)
-            else:
-                self.nodes.leave(node, time.monotonic())
-            if is_refused and queued_at is not None and timeout is None:
-                # The last calls of a large batch wait long for a connection. One refusal must not be their end.
-                retries.deadline += time.monotonic() - queued_at
-            await self._pause(retries, error, needs_budget=is_refused and not holds_lease)
+                if retries is None:
+                    seconds = OVERLOAD_SECONDS if holds_lease else overload_seconds(has_timeout=timeout is not None)
+                    retries = Retries(deadline=deadline, nodes=len(self.nodes.urls), overload_deadline=began + seconds)
+                is_refused = isinstance(error, ApiError) and error.status == 429
+                if is_refused:
+                    self.nodes.pass_over(node)
+                else:
+                    self.nodes.leave(node, time.monotonic())
+                if is_refused and queued_at is not None and timeout is None:
+                    # The last calls of a large batch wait long for a connection. One refusal must not be their end.
+                    retries.deadline += time.monotonic() - queued_at
+                await self._pause(retries, error, needs_budget=is_refused and not holds_lease)
 
     async def _pause(self, retries: Retries, error: ApiError | NodesUnreachableError, *, needs_budget: bool) -> None:
         """Waits until the next attempt may be sent. Raises `error` if there is no time left for one."""

@@ -35,18 +35,15 @@ _ITERABLE = (list, tuple, set, frozenset, deque)
 _JSON_TYPES: dict[Any, tuple[type, ...]] = {str: (str,), int: (int,), float: (int, float), bool: (bool,)}
 _MISMATCH = (TypeError, ValueError, ArithmeticError)
 _OTHER_FORMS: dict[models.Use, tuple[models.Use, ...]] = {
-    "argument": ("input", "0.1.4", "0.1.4 state"),
-    "input": ("argument", "0.1.4", "0.1.4 state"),
-    "result": ("argument", "0.1.4", "0.1.4 state"),
-    "state": ("0.1.4 state",),
-    "0.1.2": ("0.1.4 state",),
-    "0.1.3": ("0.1.4 state",),
-    "0.1.4": ("0.1.4 state",),
-    "0.1.4 argument": ("0.1.4", "0.1.4 state"),
-    "0.1.4 state": (),
+    "argument": ("input", "short", "unmarked"),
+    "input": ("argument", "short", "unmarked"),
+    "result": ("argument", "short", "unmarked"),
+    "state": ("unmarked",),
+    "hashed": ("unmarked",),
+    "short": ("unmarked",),
+    "unmarked": (),
 }
-"""A union tries these forms if the usual form of a model looks like another member. The exact forms come first. Those
-of 0.1.4 follow, so that a union accepts the values that it accepted there."""
+"""A union tries these forms if the usual form of a model looks like another member. The exact forms come first."""
 
 
 @dataclass(frozen=True)
@@ -180,14 +177,6 @@ def _named(name: str, convert: Callable[[Any], Any], value: Any) -> Any:
         return convert(value)
     except _MISMATCH as error:
         raise (TypeError if isinstance(error, TypeError) else ValueError)(f"`{name}`: {error}") from error
-
-
-def _reads(codec: Codec, data: Any) -> bool:
-    try:
-        codec.load(data)
-    except _MISMATCH:
-        return False
-    return True
 
 
 def _expect(data: Any, *kinds: type) -> Any:
@@ -374,7 +363,7 @@ def _union(hints: list[Any], scope: Scope) -> Codec:
             except _MISMATCH:
                 continue
             with contextlib.suppress(*_MISMATCH):
-                if with_use(at, "0.1.3").dump(value) == data:
+                if with_use(at, "hashed").dump(value) == data:
                     return member, value
             readers.append((member, value))
         if not readers:
@@ -383,10 +372,7 @@ def _union(hints: list[Any], scope: Scope) -> Codec:
 
     def forms(at: int, value: Any, preferred: Any) -> abc.Iterator[Any]:
         """The JSON that may stand for a value of one member, the preferred form first."""
-        # Release 0.1.4 wrote all fields of an input if an earlier member could read the shorter form.
-        earlier = members[: order.index(at)]
-        if scope.use != "0.1.4" or not any(_reads(one, preferred) for one in earlier):
-            yield preferred
+        yield preferred
         for use in _OTHER_FORMS[scope.use]:
             yield with_use(at, use).dump(value)
 

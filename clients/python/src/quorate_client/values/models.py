@@ -2,9 +2,6 @@
 
 Pydantic's JSON does not say which fields were set. So unset fields are either left out, or the member `$unset` lists
 their paths. The second form also keeps the value of a `default_factory`, and of a default that a deploy changes.
-
-Release 0.1.2 never wrote `$unset`. Release 0.1.4 wrote it only for a model that ignores unknown members. Their forms
-lose information, but the repeat of a call must have the same body as the call, so `dump` can still write them.
 """
 
 from __future__ import annotations
@@ -17,16 +14,13 @@ from collections import deque
 from collections.abc import Iterator, Mapping
 from typing import Any, Literal, get_args, get_origin
 
-Use = Literal["argument", "input", "result", "state", "0.1.2", "0.1.3", "0.1.4", "0.1.4 argument", "0.1.4 state"]
+Use = Literal["argument", "input", "result", "state", "hashed", "short", "unmarked"]
 """The `argument` of a task leaves out what it can. The `input` of a run and a `result` are kept for long, so they have
 all fields. A result that would change in a detail still passes, because its work is done. The `state` of an actor is
-like a result. The number of a release alone stands for the form of its inputs."""
+like a result. Journals have hashes of the form `hashed`, so it must never change.
 
-RELEASES: tuple[Use, ...] = "0.1.4", "0.1.3", "0.1.2"
-"""The forms that releases gave to an input."""
-
-RELEASED_ARGUMENTS: tuple[Use, ...] = "0.1.4 argument", "0.1.2"
-"""The other forms that releases gave to the argument of a task."""
+`short` and `unmarked` have no `$unset`, so unset fields may arrive as set. Only a union uses them, as its last choice.
+"""
 
 UNSET = "$unset"
 _ROOT = "$root"
@@ -41,13 +35,11 @@ def is_model(value: object) -> bool:
 
 def dump(kind: Any, value: Any, use: Use) -> Any:
     """Raises `TypeError` if the model would change on the way."""
-    data = _exact_form(kind, value, "argument" if use == "0.1.4 argument" else use)
-    if not _is_marked(data):
-        return data
-    if use == "0.1.2":
+    data = _exact_form(kind, value, use)
+    if use == "short" and _is_marked(data):
+        return _without_defaults(kind, data)
+    if use == "unmarked" and _is_marked(data):
         return _unmarked(data)
-    if use.startswith("0.1.4") and not _ignores_mark(kind, data):
-        return _unmarked(data) if use == "0.1.4 state" else _without_defaults(kind, data)
     return data
 
 
@@ -62,7 +54,7 @@ def load(kind: Any, data: Any) -> Any:
 
 
 def without_marks(data: Any) -> Any:
-    """The JSON of any value without `$unset`, as earlier releases wrote it."""
+    """The JSON of any value without `$unset`. Journals have hashes of it."""
     if isinstance(data, list):
         return [without_marks(item) for item in data]
     if not isinstance(data, dict):
@@ -104,15 +96,8 @@ def _invalid_field(kind: Any, error: Any) -> str:
     return ".".join(map(str, (kind.__name__, *path)))
 
 
-def _ignores_mark(kind: Any, data: dict[str, Any]) -> bool:
-    try:
-        return _ROOT not in data and dict(kind.model_validate_json(json.dumps(data))) == dict(load(kind, data))
-    except Exception:  # A validator of the program may raise anything.
-        return False
-
-
 def _without_defaults(kind: Any, marked: dict[str, Any]) -> Any:
-    """The form of 0.1.4: it lacks the unset fields that have their default. Others, such as a random id, become set."""
+    """Leaves out the unset fields that have their default. Others, such as a random id, become set."""
     value = load(kind, marked)
     for _, model in _models(value, []):
         for name, field in type(model).model_fields.items():

@@ -34,6 +34,7 @@ from .functions import Failed, HandedBack, Outcome
 from .leased import Leased
 from .runs.executor import Executor
 from .threads import Inline, Interrupted, Watched
+from .tracebacks import describe
 
 log = logging.getLogger("quorate.worker")
 
@@ -267,7 +268,7 @@ class Child:
     def _ended(self, number: int, run: asyncio.Task[None]) -> None:
         if number in self._attempts:
             error = None if run.cancelled() else run.exception()
-            self._report(number, Failed(functions.describe(error) if error else "the function was stopped"))
+            self._report(number, Failed(describe(error) if error else "the function was stopped"))
 
     def _report(self, number: int, outcome: Outcome | None) -> None:
         """Sends at once, because the next function may block or crash."""

@@ -14,7 +14,7 @@ from ..errors import QuorateError
 from ..values.spans import seconds
 from . import interpreter, logs
 from .launch import Launcher
-from .loading import load as load
+from .loading import load
 from .pool import BLOCKED_MIN, ISOLATED_MAX, Limits, Pool, SecondImportError
 from .worker import Worker
 

@@ -28,10 +28,7 @@ from .flask_context import own_app_context
 from .hook_arguments import hook_arguments
 from .leased import Leased
 from .threads import in_thread
-from .tracebacks import FRAMES_MAX as FRAMES_MAX
-from .tracebacks import INTERNAL as INTERNAL
-from .tracebacks import describe as describe
-from .tracebacks import members
+from .tracebacks import describe, members
 
 RESULT_BYTES_MAX = 64 * 1024
 

@@ -1,4 +1,4 @@
-"""`HookNames` makes sure that the cluster knows the hooks of a task before its function starts."""
+"""Makes sure that the cluster knows the hooks of a task before its function starts."""
 
 from __future__ import annotations
 
@@ -9,18 +9,10 @@ from .leased import Leased
 from .protocol import Protocol
 
 
-class HookNames:
+async def send(protocol: Protocol, task: Leased, function: Task[..., Any, Any]) -> None:
     """Names the hooks of a task to the cluster, if the program that has sent the task did not know them."""
-
-    def __init__(self, protocol: Protocol) -> None:
-        self._protocol = protocol
-        self._is_supported = False
-        """True once the cluster has accepted hooks. An older node would ignore those in a payload."""
-
-    async def send(self, task: Leased, function: Task[..., Any, Any]) -> None:
-        if not self._is_supported or _listed(task.payload.get(HOOKS)) != function.hook_names:
-            await self._protocol.set_hooks(task, function.hook_names)
-            self._is_supported = True
+    if _listed(task.payload.get(HOOKS)) != function.hook_names:
+        await protocol.set_hooks(task, function.hook_names)
 
 
 def _listed(hooks: Any) -> Any:

@@ -37,7 +37,7 @@ class Leased:
     is_given_back: bool = False
     """True if its result is of no use: the lease is lost, or the worker stops."""
     attempts_max: int | None = None
-    """`None` if the node has not said it."""
+    """The lease of a task has it. The worker sets that of a run."""
     is_run: bool = field(init=False)
     """True for a workflow or an actor. Its `queue` is its kind."""
     names_a_function: bool = field(init=False)
@@ -105,11 +105,6 @@ class Holdings:
         while self._removed_at and self._removed_at[0] < since:
             self._removed_at.popleft()
         return min(self.room(), self.concurrency + len(self._removed_at) - len(self._tasks))
-
-    async def wait_for_room(self) -> int:
-        while (room := self.room()) <= 0:
-            await self.wait_for_change()
-        return room
 
     async def wait_until_empty(self, timeout: float) -> None:
         end = time.monotonic() + timeout

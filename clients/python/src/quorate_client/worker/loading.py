@@ -11,7 +11,6 @@ import sys
 from collections.abc import Sequence
 
 from ..app import Quorate
-from .logs import configure_logging as configure_logging
 from .sharing import is_library
 
 log = logging.getLogger("quorate.worker")

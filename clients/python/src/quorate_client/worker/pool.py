@@ -22,7 +22,6 @@ from dataclasses import dataclass
 from typing import Any
 
 from ..app import Quorate
-from ..errors import QuorateError
 from ..tasks.names import find
 from ..tasks.task import Task
 from .functions import Failed, HandedBack, Outcome
@@ -31,8 +30,6 @@ from .leased import Leased
 from .placement import Placement, warn_about_sessions
 from .process import EXIT_SECONDS, STOP_SECONDS, NotStarted, Process, Suspect
 from .runner import limits_concurrency
-from .sharing import shared_variables as shared_variables
-from .sharing import variables_of as variables_of
 
 log = logging.getLogger("quorate.worker")
 
@@ -113,7 +110,7 @@ class Pool:
                 # Its journal may have grown since the lease, so it needs a new one.
                 self._crashing.add(task.name)
                 return report(HandedBack(f"its {ending.reason}"))
-            elif await self._may_run_twice(task):
+            elif task.attempts_max != 1:
                 needs_isolation = True
                 if function is not None:
                     self._crashing.add(function.name)
@@ -149,15 +146,6 @@ class Pool:
             or task.attempts_max == 1
             or function.name in self._crashing
         )
-
-    async def _may_run_twice(self, task: Leased) -> bool:
-        """The call or the queue may have limited the task to one attempt. Older nodes do not say so in a lease."""
-        if task.attempts_max is not None:
-            return task.attempts_max > 1
-        try:
-            return (await self._app.tasks.get(task.id))["attempts_max"] > 1
-        except QuorateError:
-            return False
 
     def _choose(
         self, wants_isolation: bool, needs_isolation: bool, shares: bool, has_codec_thread: bool

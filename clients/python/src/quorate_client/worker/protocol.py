@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import time
 from typing import TypedDict, cast
 
 from typing_extensions import NotRequired
 
-from ..errors import ConflictError, NotFoundError, QuorateError
+from ..errors import ConflictError, NotFoundError
 from ..transport.http import Caller, decode, encode
 from ..transport.long_poll import LongPoll
 from ..types import LeasedTask, TaskInfo
@@ -21,9 +20,6 @@ ERROR_BYTES_MAX = 8 * 1024
 """Nodes keep this much of an error."""
 
 REASON_BYTES_MAX = 255
-
-HOLD_SECONDS = 1.0
-"""Time for which a worker keeps an unknown task if the cluster cannot pause it."""
 
 HOOKS_SECONDS = 5.0
 """Time for which a task waits until the cluster has its hooks. Then it is handed back."""
@@ -91,13 +87,8 @@ class Protocol:
         if task.is_run:
             return await self.runs.release(task, pause=HAND_BACK_SECONDS)
         body = {"lease_token": task.token, "reason": _shortened(reason, REASON_BYTES_MAX)}
-        try:
-            with contextlib.suppress(ConflictError):
-                await self._change(task, "release", body, timeout=0.0)
-        except QuorateError:
-            # Older nodes know no reason, and would lease the task again at once.
-            await asyncio.sleep(min(HOLD_SECONDS, self.lease_seconds / 4))
-            await self.release(task)
+        with contextlib.suppress(ConflictError, NotFoundError):
+            await self._change(task, "release", body)
 
     async def extend(self, task: Leased) -> None:
         if task.is_run:

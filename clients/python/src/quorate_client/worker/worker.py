@@ -26,18 +26,17 @@ from ..consumer import served_by
 from ..errors import ApiError, InvalidRequestError, QuorateError
 from ..tasks.names import find
 from ..transport.overload import outlasting_overload
-from . import declarations, former_queues
-from .functions import Failed, HandedBack, Outcome, describe
-from .hook_names import HookNames
+from . import declarations, former_queues, hook_names
+from .functions import Failed, HandedBack, Outcome
 from .lease_requests import LeaseRequests
 from .leased import Holdings, Leased
 from .leases import Leases
 from .protocol import Protocol
 from .reports import Reports
-from .reports import several as several
 from .retries import DeclaredRetries
 from .runner import InProcess, Runner
 from .runs.executor import attempts_max, refusal
+from .tracebacks import describe
 
 log = logging.getLogger("quorate.worker")
 
@@ -112,7 +111,6 @@ class Worker:
         self._running: dict[asyncio.Task[None], Leased] = {}
         self._stop = asyncio.Event()
         self._retries = DeclaredRetries(app)
-        self._hook_names = HookNames(self._protocol)
         self._chooses_queues = not queues
         self._former_queues: set[str] | None = None
 
@@ -295,9 +293,9 @@ class Worker:
         function = find(self.app.functions, task.name) if task.names_a_function else None
         if function is not None and function.hook_names:
             try:
-                await self._hook_names.send(task, function)
+                await hook_names.send(self._protocol, task, function)
             except QuorateError as error:
-                return report(HandedBack(f"the cluster does not take its hooks, which need format 5: {error}"))
+                return report(HandedBack(f"the cluster does not take its hooks: {error}"))
         await self._runner.run(task, report)
 
     def _report(self, task: Leased, started: float, outcome: Outcome) -> None:
@@ -367,6 +365,7 @@ async def _log_refusal(what: str, request: Awaitable[object]) -> None:
     try:
         await request
     except ApiError as error:
-        if not isinstance(error, InvalidRequestError) and error.code not in ("upgrading", "forbidden"):
+        last = error.__cause__ if isinstance(error.__cause__, ApiError) else error
+        if not isinstance(last, InvalidRequestError) and last.code not in ("upgrading", "forbidden"):
             raise
         log.error("%s is not registered, because the cluster refuses it: %s", what, error)

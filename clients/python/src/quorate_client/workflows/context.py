@@ -22,7 +22,8 @@ from ..types import Json
 from ..values.codecs import plain
 from ..values.parameters import Parameters
 from ..values.spans import Span, span_text, time_left, time_text
-from .operation import Closed, Operation, refuse_in_wait
+from .loop import Closed
+from .operation import Operation, refuse_in_wait
 from .patches import Patch
 from .playback import Playback
 from .questions import REPLY_BYTES_MAX, Question

@@ -13,12 +13,10 @@ from typing_extensions import TypeVarTuple, Unpack
 from ..current import tracing
 from ..durable.call_options import NO_OPTIONS
 from ..durable.kinds import KindApp, after_commit, at_once
-from ..durable.startable import Startable
-from ..durable.startable import StartOptions as StartOptions
+from ..durable.startable import Startable, StartOptions
 from ..durable.targets import op_for
 from ..durable.turns import send_with_turn
 from ..durable.values import LARGE_BYTES_MAX, bound_parameters, check_size, limit_of
-from ..tasks.repeats import in_any_form
 from ..transport.http import Caller, conditions, encode, fresh_key
 from ..values.codecs import plain
 from ..values.either import Either
@@ -104,16 +102,9 @@ class WorkflowDef(Startable[P, R], Generic[P, R]):
         check_size("the input", body["input"], limit_of(self.app, LARGE_BYTES_MAX))
 
         async def start(caller: Caller) -> None:
-            async def send(data: Any) -> None:
-                # The cluster keeps a refusal under its idempotency key.
-                own = headers | conditions() if signal or "reuse" in body else headers
-                request = body | {"input": data}
-                if data is not body["input"]:
-                    # The run may have ended meanwhile. An earlier form loses unset fields, so it must not replace it.
-                    request.pop("reuse", None)
-                await starts.start(caller, handle.kind, handle.key, request, own)
-
-            await in_any_form(send, body["input"], functools.partial(self.dump_input, args, kwargs))
+            # The cluster keeps a refusal under its idempotency key.
+            own = headers | conditions() if signal or "reuse" in body else headers
+            await starts.start(caller, handle.kind, handle.key, body, own)
 
         return after_commit(self.app, start, handle)
 

@@ -7,16 +7,15 @@ from typing import Any, Generic, TypeVar, cast
 from ..durable.call_options import NO_OPTIONS
 from ..durable.errors import WorkflowCancelledError, WorkflowFailedError
 from ..durable.kinds import after_commit, at_once, either, path_of
-from ..durable.large import read_journal as read_journal
-from ..durable.large import unpacked
-from ..durable.receivers import Inbox as Inbox
+from ..durable.large import read_journal, unpacked
+from ..durable.receivers import Inbox
 from ..durable.replies import reply_to
 from ..durable.targets import op_for
 from ..durable.turns import send_with_turn
 from ..durable.types import Entry, WorkflowInfo
 from ..tasks.result import last_state
 from ..transport.client import Client
-from ..transport.http import Caller, conditions, decode, encode, prefer, run_blocking
+from ..transport.http import Caller, conditions, decode, encode, fresh_key, prefer, run_blocking
 from ..types import Json
 from ..values.codecs import plain
 from ..values.either import Either
@@ -64,14 +63,16 @@ class Handle(Generic[R]):
         """
         return Output(self._app, self.kind, f"{self._path}/output", after, events=events)
 
-    def signal(self, name: str, data: Json = None) -> Either[None]:
+    def signal(self, name: str, data: Json = None, *, idempotency_key: str | None = None) -> Either[None]:
         """Sends a signal. The run keeps it until a wait takes it. Raises `ConflictError` if the run has ended."""
-        if send_with_turn(self._app, lambda: [op_for(self.inbox(name), (data,), {}, NO_OPTIONS, self._app).op]):
+        if not idempotency_key and send_with_turn(
+            self._app, lambda: [op_for(self.inbox(name), (data,), {}, NO_OPTIONS, self._app).op]
+        ):
             return at_once(None)
         path, text, headers = (
             path_of("workflows", self.kind, self.key, "signals", name),
             encode(plain(data)),
-            conditions(),
+            conditions(idempotency_key),
         )
 
         async def post(caller: Caller) -> None:
@@ -92,14 +93,14 @@ class Handle(Generic[R]):
         limit = self._app.caller.timeout if timeout is None else time_left(timeout)
 
         async def ask(caller: Caller) -> Any:
-            content, key = encode(await sealed(caller.codec, decode(text))), conditions(idempotency_key)
+            content, key = encode(await sealed(caller.codec, decode(text))), idempotency_key or fresh_key()
 
             async def post(wait: int) -> Any:
-                headers = key | prefer(wait)
+                headers = conditions(key) | prefer(wait)
                 return await caller.request("POST", path, content=content, headers=headers, wait=wait, queue=self.kind)
 
             late = f"{self.kind}/{self.key} has not answered `{name}`"
-            return await reply_to(caller, post, kind=self.kind, path=self._path, timeout=limit, late=late)
+            return await reply_to(caller, post, key=key, kind=self.kind, path=self._path, timeout=limit, late=late)
 
         return either(self._app, ask)
 

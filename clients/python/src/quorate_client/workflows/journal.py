@@ -8,7 +8,6 @@ from typing import Any, NamedTuple
 from ..durable.hashes import ArgumentsHash
 from ..durable.types import Entry
 from ..durable.values import digest
-from ..durable.values import time_of as time_of
 
 LABEL_BYTES_MAX = 110
 """A name has at most 128 bytes, with its counter."""

@@ -34,9 +34,6 @@ _FOREIGN = ("waits for something outside of the run", "move that into ctx.step, 
 class Closed(asyncio.CancelledError):
     """The context records nothing any more, because the run is parked or goes on elsewhere."""
 
-    # Recorded errors have the name that releases gave it.
-    __module__ = "quorate_client.runs.operation"
-
 
 _EventLoop: Any = asyncio.AbstractEventLoop
 """Type checkers would demand all its methods for I/O."""

@@ -9,8 +9,7 @@ from typing import Any, Generic, NoReturn, TypeVar
 from ..durable.errors import Cancelled
 from ..durable.types import Entry
 from .journal import Identity, MismatchError
-from .loop import Closed as Closed
-from .loop import present_site, running_loop
+from .loop import Closed, present_site, running_loop
 from .sites import Site, line_of
 from .steps import Step
 

@@ -23,17 +23,14 @@ from ..durable.types import Entry
 from ..durable.values import time_of
 from ..values.spans import time_text
 from .journal import Identity, Journal, MismatchError, Names, entry_type
-from .loop import WorkflowLoop, present_site
+from .loop import Closed, WorkflowLoop, present_site
 from .markers import CHILDREN, STOP, is_marker
-from .operation import Closed, Operation, Stopped, is_cancellation
+from .operation import Operation, Stopped, is_cancellation
 from .sites import Site
 from .steps import Step, running_step
 from .usage import Usage
 
 T = TypeVar("T")
-
-QUIET_ROUNDS = UNWIND_ROUNDS = 0
-"""Deprecated, and without effect."""
 
 
 class Playback:

@@ -9,6 +9,7 @@ from ..durable.kinds import path_of
 from ..durable.large import LargeValueError, Pieces, packed, unpacked
 from ..errors import ConflictError
 from ..transport.http import Caller, conditions, decode, encode
+from ..transport.outcome import Write
 from ..values.envelopes import CodecError, sealed
 
 
@@ -20,18 +21,21 @@ async def start(caller: Caller, kind: str, key: str, body: dict[str, Any], heade
     stored = body | {"input": data}
     if signal := body.get("signal"):
         stored["signal"] = signal | {"data": await sealed(caller.codec, signal["data"])}
-    try:
-        answer = await caller.request("PUT", path, content=encode(stored), headers=headers, queue=kind)
-    except ConflictError:
-        # The same value can have several forms, as with encryption.
-        earlier = None if data is body["input"] else await _stored_form(caller, kind, key, body["input"])
-        if earlier is None or earlier == data:
-            raise
-        headers = headers | conditions() if "idempotency-key" in headers else headers
-        await caller.request("PUT", path, content=encode(stored | {"input": earlier}), headers=headers, queue=kind)
-    else:
-        if pieces:
-            await _send_pieces(caller, decode(answer.content), pieces)
+    # The run's key makes a plain start safe to repeat. A start with a signal or `reuse` has no such key.
+    with Write(None if "idempotency-key" in headers else key) as write:
+        try:
+            answer = await caller.request("PUT", path, content=encode(stored), headers=headers, queue=kind)
+        except ConflictError:
+            # The same value can have several forms, as with encryption.
+            earlier = None if data is body["input"] else await _stored_form(caller, kind, key, body["input"])
+            if earlier is None or earlier == data:
+                raise
+            headers = headers | conditions() if "idempotency-key" in headers else headers
+            await caller.request("PUT", path, content=encode(stored | {"input": earlier}), headers=headers, queue=kind)
+        else:
+            write.took_effect()
+            if pieces:
+                await _send_pieces(caller, decode(answer.content), pieces)
 
 
 async def _stored_form(caller: Caller, kind: str, key: str, value: Any) -> Any:

@@ -13,8 +13,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any
 
-from ..durable.call_options import NO_OPTIONS as NO_OPTIONS
-from ..durable.call_options import Options as Options
+from ..durable.call_options import NO_OPTIONS, Options
 from ..durable.errors import StepFailedError, error_text
 from ..durable.hashes import ArgumentsHash
 from ..durable.types import Entry

@@ -102,6 +102,7 @@ impl From<FaultError> for Problem {
                 Self::validation(vec![FieldError { field: "peers".into(), detail: error.to_string() }])
             }
             FaultError::NotFound(id) => Self::not_found("fault", &id.to_string()),
+            other => Self::unmapped(&other),
         }
     }
 }

@@ -7,6 +7,7 @@ macro_rules! codes {
     ($($(#[doc = $meaning:literal])+ $variant:ident $code:literal $status:ident $title:literal $fix:literal;)*) => {
         /// A stable error code. Each has a section in docs/reference/errors.md, and is explained at `/problems/<code>`.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+        #[non_exhaustive]
         pub enum Code { $(#[doc = concat!(" ", $title, ".\n")] $(#[doc = $meaning])+ $variant),* }
 
         impl Code {
@@ -97,15 +98,21 @@ codes! {
         "Send a token with the role that `needs` names, or with the missing scope. The roles are `metrics`, `read`, \
          `write` and `admin`, and each includes those before it.";
 
-    /// A node without `http.tokens` serves `/admin/v1` only to requests from a loopback address, such as 127.0.0.1.
-    /// This request came through a proxy, or from another address. Another address of the node's own machine does not
-    /// count. See docs/operate/security.md#access-tokens.
+    /// A node without `http.tokens` serves only requests from a loopback address, such as 127.0.0.1. Another address of
+    /// the node's own machine does not count. `http.open` lifts this rule, except for `/admin/v1`, which also refuses
+    /// requests that come through a proxy. See docs/operate/security.md#without-tokens.
     ///
-    /// A Rust app that serves these routes itself also causes this error if it does not pass on its clients' addresses.
+    /// A Rust app that serves `/admin/v1` itself also causes this error if it does not pass on its clients' addresses.
     /// See docs/rust/embedding-http.md#http-routes-in-your-own-app.
-    LocalOnly "local-only" FORBIDDEN "Without access tokens, administration requests are accepted only from the node's own machine"
+    LocalOnly "local-only" FORBIDDEN "Without access tokens, this request is accepted only from the node's own machine"
         "Configure `http.tokens` on every node, and send a token. Or send the request to 127.0.0.1 on the node's own \
          machine, for example with `kubectl exec quorate-0 -- quorate status`.";
+
+    /// A node without `http.tokens` answers only to its own host names, so that the pages of other web sites cannot use
+    /// it. See docs/operate/security.md#without-tokens.
+    UnknownHost "unknown-host" FORBIDDEN "Without access tokens, the node answers only to its own host names"
+        "Send the request to `localhost` or 127.0.0.1, or add the name to `http.hosts`. If other machines use the node, \
+         configure `http.tokens`, or set `http.open`.";
 
     /// The node was started without `--allow-faults`.
     FaultsNotAllowed "faults-not-allowed" FORBIDDEN "This node does not allow faults to be injected"
@@ -132,6 +139,7 @@ codes! {
     /// | `exceeds-captured` | The refunds, including pending ones, would exceed the captured amount. |
     /// | `too-many-refunds` | The payment already has 100 refunds. |
     /// | `operation-in-progress` | The gateway has not responded to a void yet. A void that is sent with `Prefer: wait` waits for that response. |
+    /// | `no-gateway` | An order or a payment names a card, and `gateway.kind` is `none`. |
     /// | `gateway-not-stripe` | You asked for a reconciliation, and `gateway.kind` is not `stripe`. |
     /// | `gateway-refused` | Stripe refused a request for its records. Check that the API key is right, and that it may read PaymentIntents, refunds and disputes. |
     /// | `too-many-endpoints` | There are already 16 webhook endpoints. |
@@ -379,6 +387,23 @@ codes! {
     /// workflow that rejects a question causes this error, too.
     ActorRejected "actor-rejected" UNPROCESSABLE_ENTITY "The actor has rejected the message"
         "Read the reason in the field `error`. Send a corrected message with a new `Idempotency-Key`.";
+
+    /// A hosted actor of a Rust app has panicked or returned an error after it had begun the request. The request may
+    /// have taken effect. The actor restarts after a pause. See docs/rust/actors.md#supervision.
+    ActorFailed "actor-failed" GATEWAY_TIMEOUT "A hosted actor has failed on the request"
+        "Check whether the request has taken effect before you send it again. `GET /admin/v1/actors` shows the \
+         actor's last error.";
+
+    /// A hosted actor of a Rust app cannot start, or has not started in time. `detail` has the reason. See
+    /// docs/rust/actors.md#requests.
+    ActorDown "actor-down" SERVICE_UNAVAILABLE "A hosted actor is not running"
+        "Nothing happened. Retry after `retry-after` seconds. If the error continues, remove the cause that `detail` \
+         names.";
+
+    /// The replicas of a shard have different data, and no majority agrees on one version. The cluster takes no backups
+    /// meanwhile. See docs/operate/repairs.md#wrong-replicas.
+    ReplicasDiffer "replicas-differ" CONFLICT "The replicas of a shard differ"
+        "Nothing happened. An operator must choose between the replicas, with `quorate replicas` and `quorate refill`.";
 }
 
 impl Code {

@@ -2,9 +2,9 @@
 
 use super::{
     RactorWire,
-    handshake::{self, Answer, Error, Proven, Purpose},
+    handshake::{self, Answer, Error, Greeting, Proven, Purpose},
     pending_handshakes::PendingHandshake,
-    stream::{self, Channel},
+    stream::{self, Channel, Side},
 };
 use crate::transport::{
     Counterpart,
@@ -77,7 +77,7 @@ async fn serve(wire: Arc<RactorWire>, stream: TcpStream, from: SocketAddr, pendi
     }
 }
 
-/// Checks the caller's certificate, if there is TLS, and its proof of the secret.
+/// Checks the caller's certificate, if the nodes have any, and its proof of the secret.
 async fn prove(wire: &RactorWire, mut stream: TcpStream) -> Result<(Channel, Counterpart, Proven), Error> {
     let (mut channel, caller) = match &wire.tls {
         None => (Channel::Plain(stream), Counterpart::Anyone),
@@ -87,11 +87,15 @@ async fn prove(wire: &RactorWire, mut stream: TcpStream) -> Result<(Channel, Cou
             if first[0] == handshake::MAGIC[0] {
                 return Err(handshake::one_sided_tls(&mut stream).await);
             }
-            let (stream, caller) = tls.accept(stream).await?;
+            let (stream, caller) = tls.accept(stream::buffered(stream)).await?;
             (Channel::Tls(stream.into()), caller)
         }
     };
-    let proven = handshake::accept(&mut channel, &wire.keys).await?;
+    let port = channel.loopback_port(Side::Acceptor)?;
+    let greeting = Greeting::receive(&mut channel, wire.versions.newest(), port).await?;
+    let mut channel = channel.encrypt(&greeting, &wire.anonymous, Side::Acceptor).await?;
+    let binding = channel.binding()?;
+    let proven = greeting.verify(&mut channel, &wire.keys, &binding).await?;
     Ok((channel, caller, proven))
 }
 

@@ -1,6 +1,6 @@
 //! The handshake mode of the fuzz target: see `transport::fuzzing`.
 
-use super::handshake::{Answer, Keys, Purpose, accept, dial};
+use super::handshake::{Answer, Error, Greeting, Keys, Proven, Purpose};
 use crate::transport::{
     INTRODUCTION_BYTES_MAX, PROTOCOLS,
     wire::{Hello, LinkId},
@@ -8,8 +8,10 @@ use crate::transport::{
 use bytes::Bytes;
 use quorate_entity::{ClusterId, NodeId};
 use quorate_fuzzing::Input;
+use tokio::io::{AsyncRead, AsyncWrite};
 
 const SECRET: &[u8] = b"secret";
+const LOOPBACK_PORT: u16 = 0x0707;
 
 pub async fn handshake(mut input: Input<'_>) {
     let keys = Keys::derive(SECRET);
@@ -51,6 +53,25 @@ pub fn seeds() -> Vec<Vec<u8>> {
         [&[0, 0][..], &start, &[1], &[7; 64]].concat(),
         [&[1, 1, 0][..], &start, &[7; 80]].concat(),
     ]
+}
+
+/// The whole dialling side of a connection without TLS.
+pub(super) async fn dial<S>(
+    stream: &mut S,
+    keys: &Keys,
+    version: u16,
+    purpose: Purpose,
+    body: &[u8],
+) -> Result<Answer, Error>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
+    Greeting::send(stream, version, purpose, LOOPBACK_PORT).await?.prove(stream, keys, &[], body).await
+}
+
+/// The accepting side of a connection without TLS, until the dialler has proven itself.
+pub(super) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S, keys: &Keys) -> Result<Proven, Error> {
+    Greeting::receive(stream, *PROTOCOLS.end(), LOOPBACK_PORT).await?.verify(stream, keys, &[]).await
 }
 
 fn any_answer(input: &mut Input<'_>) -> Answer {

@@ -3,11 +3,15 @@
 //!
 //! ```text
 //! dialler                                            acceptor
-//!   magic, version, purpose, nonce ────────────────▶
-//!   ◀──────────────────────────────── magic, version, nonce
-//!   length, body, HMAC(both nonces, body) ─────────▶
+//!   magic, version, purpose, nonce, port ──────────▶
+//!   ◀────────────────────────── magic, version, nonce, port
+//!   ◀───────── TLS begins, if it is needed ─────────▶
+//!   length, body, HMAC(greeting, session, body) ───▶
 //!   ◀───── status, length, body, HMAC(all of the above)
 //! ```
+//!
+//! The first two messages are the [`Greeting`]. In it, each side names the dialler's port if it sees a loopback connection.
+//! The ports are equal only if no proxy lies in between, and only such a connection does without TLS.
 //!
 //! Nodes of neighbouring versions understand each other, so that a cluster can be upgraded one node at a time. The dialler
 //! begins with its newest version. An acceptor that does not know it answers with its own, and the dialler tries again
@@ -15,6 +19,8 @@
 //!
 //! Invariants:
 //! - The secret never crosses the wire.
+//! - A proof is valid only in its own TLS session, or on its own loopback connection.
+//! - Two nodes never agree on a version below the newest one that both speak.
 //! - Every length is checked before memory is allocated by it.
 //! - Nothing is read past the handshake.
 //! - The dialler proves itself first, so a stranger gets no data to test guessed secrets against.
@@ -50,6 +56,11 @@ const REFUSAL_BYTES_MAX: usize = 1024;
 
 /// The first version with this handshake. A dialler that is too old completes it, so that it gets the reason in words.
 const FIRST_VERSION: u16 = 2;
+/// The first version that encrypts without certificates.
+const ENCRYPTING_VERSION: u16 = 7;
+/// The end of the nonce of an acceptor that speaks a newer version than the dialler has asked for, as in RFC 8446, 4.1.3.
+/// The proofs of all versions cover the nonce, so nobody can remove the mark.
+const NEWER_MARK: [u8; 8] = *b"DOWNGRD\n";
 
 const PURPOSE_LINK: u8 = 1;
 const PURPOSE_INTRODUCTION: u8 = 2;
@@ -64,6 +75,15 @@ const STATUS_REFUSED: u8 = 3;
 pub(super) enum Purpose {
     Link,
     Introduction,
+}
+
+impl Purpose {
+    fn byte(self) -> [u8; 1] {
+        match self {
+            Self::Link => [PURPOSE_LINK],
+            Self::Introduction => [PURPOSE_INTRODUCTION],
+        }
+    }
 }
 
 /// The acceptor's answer to a dialler that has proven itself.
@@ -86,6 +106,8 @@ pub(super) enum Error {
     Tls(String),
     #[error("{}", Mismatch { theirs: *theirs, ours: *PROTOCOLS.end() })]
     Version { theirs: u16 },
+    #[error("something between the nodes has asked for an older version of the link protocol than both speak")]
+    Downgrade,
     #[error("the cluster secret differs")]
     WrongSecret,
     #[error("malformed handshake: {0}")]
@@ -103,7 +125,7 @@ impl Error {
             Self::NotQuorate => "not-quorate",
             Self::OneSidedTls => "one-sided-tls",
             Self::Tls(_) => "tls",
-            Self::Version { .. } => "version",
+            Self::Version { .. } | Self::Downgrade => "version",
             Self::WrongSecret => "wrong-secret",
             Self::Malformed(_) => "malformed",
             Self::Closed => "closed",
@@ -159,10 +181,9 @@ impl Keys {
         tag
     }
 
-    fn verify(&self, parts: &[&[u8]], tag: &[u8; TAG_BYTES]) -> Result<(), Error> {
-        let expected = self.sign(parts);
+    fn compare(&self, expected: &[u8; TAG_BYTES], tag: &[u8; TAG_BYTES]) -> Result<(), Error> {
         // Compares MACs of the tags, so that the comparison takes the same time for any tag.
-        let check = hmac::sign(&self.handshake, &expected);
+        let check = hmac::sign(&self.handshake, expected);
         hmac::verify(&self.handshake, tag, check.as_ref()).map_err(|_| Error::WrongSecret)
     }
 }
@@ -173,47 +194,127 @@ fn nonce() -> Result<[u8; NONCE_BYTES], Error> {
     Ok(nonce)
 }
 
-/// The dialling side, from connect to the acceptor's answer. [`Error::Version`] names the acceptor's version.
-pub(super) async fn dial<S>(
-    stream: &mut S,
-    keys: &Keys,
+/// The first two messages. Nothing in them is proven yet.
+pub(super) struct Greeting {
     version: u16,
     purpose: Purpose,
-    body: &[u8],
-) -> Result<Answer, Error>
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
-    let mine = nonce()?;
-    let purpose = [match purpose {
-        Purpose::Link => PURPOSE_LINK,
-        Purpose::Introduction => PURPOSE_INTRODUCTION,
-    }];
-    let start = [&MAGIC[..], &version.to_be_bytes(), &purpose, &mine].concat();
-    stream.write_all(&start).await?;
-    stream.flush().await?;
-    let theirs = read_start(stream).await?;
-    if theirs != version {
-        return Err(Error::Version { theirs });
+    dialler_nonce: [u8; NONCE_BYTES],
+    acceptor_nonce: [u8; NONCE_BYTES],
+    /// The loopback port that both sides have named, or 0.
+    shared_port: u16,
+}
+
+impl Greeting {
+    /// The dialling side. [`Error::Version`] names the acceptor's version.
+    pub async fn send<S>(stream: &mut S, version: u16, purpose: Purpose, loopback_port: u16) -> Result<Self, Error>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let dialler_nonce = nonce()?;
+        write_start(stream, version, &[&purpose.byte()[..], &dialler_nonce].concat(), loopback_port).await?;
+        let theirs = read_start(stream).await?;
+        if theirs != version {
+            return Err(Error::Version { theirs });
+        }
+        let acceptor_nonce = read_array(stream).await?;
+        let shared_port = read_shared_port(stream, version, loopback_port).await?;
+        Ok(Self { version, purpose, dialler_nonce, acceptor_nonce, shared_port })
     }
-    let theirs: [u8; NONCE_BYTES] = read_array(stream).await?;
-    let proof = keys.sign(&[b"dial", &purpose, &mine, &theirs, body]);
-    let message = [&(body.len() as u32).to_be_bytes()[..], body, &proof].concat();
-    stream.write_all(&message).await?;
-    stream.flush().await?;
-    let status = stream.read_u8().await?;
-    if status == STATUS_WRONG_SECRET {
-        return Err(Error::WrongSecret);
+
+    /// The accepting side, which speaks the versions up to `newest`.
+    pub async fn receive<S>(stream: &mut S, newest: u16, loopback_port: u16) -> Result<Self, Error>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let version = match read_start(stream).await {
+            Err(Error::OneSidedTls) => return Err(one_sided_tls(stream).await),
+            start => start?,
+        };
+        if !(FIRST_VERSION..=newest).contains(&version) {
+            // Sent so that the other side can use this version, or name both.
+            stream.write_all(&[&MAGIC[..], &newest.to_be_bytes()].concat()).await?;
+            stream.flush().await?;
+            return Err(Error::Version { theirs: version });
+        }
+        let purpose = stream.read_u8().await?;
+        let dialler_nonce = read_array(stream).await?;
+        let shared_port = read_shared_port(stream, version, loopback_port).await?;
+        let purpose = match purpose {
+            PURPOSE_LINK => Purpose::Link,
+            PURPOSE_INTRODUCTION => Purpose::Introduction,
+            _ => return Err(Error::Malformed("unknown purpose")),
+        };
+        let mut acceptor_nonce = nonce()?;
+        if version < newest {
+            acceptor_nonce[NONCE_BYTES - NEWER_MARK.len()..].copy_from_slice(&NEWER_MARK);
+        }
+        write_start(stream, version, &acceptor_nonce, loopback_port).await?;
+        Ok(Self { version, purpose, dialler_nonce, acceptor_nonce, shared_port })
     }
-    let answer = read_body(stream, INTRODUCTION_BYTES_MAX).await?;
-    let tag = read_array(stream).await?;
-    keys.verify(&[b"answer", &[status], &proof, &answer], &tag)?;
-    let text = || String::from_utf8_lossy(&answer).into_owned();
-    match status {
-        STATUS_DONE => Ok(Answer::Done(answer.clone())),
-        STATUS_UNKNOWN => Ok(Answer::Unknown(text())),
-        STATUS_REFUSED => Ok(Answer::Refused(text())),
-        _ => Err(Error::Malformed("unknown status")),
+
+    /// Returns `true` if the rest of the connection must be inside TLS.
+    pub fn needs_tls(&self) -> bool {
+        self.version >= ENCRYPTING_VERSION && self.shared_port == 0
+    }
+
+    /// Returns `true` if both the acceptor and a dialler with the versions up to `newest` speak a newer version.
+    pub fn is_downgraded(&self, newest: u16) -> bool {
+        self.version < newest && self.acceptor_nonce.ends_with(&NEWER_MARK)
+    }
+
+    /// The rest of the dialling side, up to the acceptor's answer. `binding` identifies the TLS session.
+    pub async fn prove<S>(&self, stream: &mut S, keys: &Keys, binding: &[u8], body: &[u8]) -> Result<Answer, Error>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let proof = self.proof(keys, binding, body);
+        let message = [&(body.len() as u32).to_be_bytes()[..], body, &proof].concat();
+        stream.write_all(&message).await?;
+        stream.flush().await?;
+        let status = stream.read_u8().await?;
+        if status == STATUS_WRONG_SECRET {
+            return Err(Error::WrongSecret);
+        }
+        let answer = read_body(stream, INTRODUCTION_BYTES_MAX).await?;
+        let tag = read_array(stream).await?;
+        keys.compare(&keys.sign(&[b"answer", &[status], &proof, &answer]), &tag)?;
+        let text = || String::from_utf8_lossy(&answer).into_owned();
+        match status {
+            STATUS_DONE => Ok(Answer::Done(answer.clone())),
+            STATUS_UNKNOWN => Ok(Answer::Unknown(text())),
+            STATUS_REFUSED => Ok(Answer::Refused(text())),
+            _ => Err(Error::Malformed("unknown status")),
+        }
+    }
+
+    /// The accepting side, until the dialler has proven itself. [`Proven::answer`] completes it.
+    pub async fn verify<S>(&self, stream: &mut S, keys: &Keys, binding: &[u8]) -> Result<Proven, Error>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let body_max = match self.purpose {
+            Purpose::Link => Hello::BYTES_MAX,
+            Purpose::Introduction => INTRODUCTION_BYTES_MAX,
+        };
+        let body = read_body(stream, body_max).await?;
+        let proof = read_array(stream).await?;
+        if let Err(error) = keys.compare(&self.proof(keys, binding, &body), &proof) {
+            stream.write_all(&[STATUS_WRONG_SECRET]).await?;
+            stream.flush().await?;
+            return Err(error);
+        }
+        Ok(Proven { version: self.version, purpose: self.purpose, body, proof })
+    }
+
+    fn proof(&self, keys: &Keys, binding: &[u8], body: &[u8]) -> [u8; TAG_BYTES] {
+        let purpose = self.purpose.byte();
+        let version = self.version.to_be_bytes();
+        let port = self.shared_port.to_be_bytes();
+        let mut parts: Vec<&[u8]> = vec![b"dial", &purpose, &self.dialler_nonce, &self.acceptor_nonce, body];
+        if self.version >= ENCRYPTING_VERSION {
+            parts.extend([&version[..], &port, binding]);
+        }
+        keys.sign(&parts)
     }
 }
 
@@ -238,41 +339,6 @@ pub(super) struct Proven {
     pub purpose: Purpose,
     pub body: Bytes,
     proof: [u8; TAG_BYTES],
-}
-
-/// The accepting side, until the dialler has proven itself. [`Proven::answer`] completes it.
-pub(super) async fn accept<S>(stream: &mut S, keys: &Keys) -> Result<Proven, Error>
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
-    let version = match read_start(stream).await {
-        Err(Error::OneSidedTls) => return Err(one_sided_tls(stream).await),
-        start => start?,
-    };
-    if !(FIRST_VERSION..=*PROTOCOLS.end()).contains(&version) {
-        // Sent so that the other side can use this version, or name both.
-        stream.write_all(&[&MAGIC[..], &PROTOCOLS.end().to_be_bytes()].concat()).await?;
-        stream.flush().await?;
-        return Err(Error::Version { theirs: version });
-    }
-    let purpose = [stream.read_u8().await?];
-    let theirs: [u8; NONCE_BYTES] = read_array(stream).await?;
-    let (kind, body_max) = match purpose[0] {
-        PURPOSE_LINK => (Purpose::Link, Hello::BYTES_MAX),
-        PURPOSE_INTRODUCTION => (Purpose::Introduction, INTRODUCTION_BYTES_MAX),
-        _ => return Err(Error::Malformed("unknown purpose")),
-    };
-    let mine = nonce()?;
-    stream.write_all(&[&MAGIC[..], &version.to_be_bytes(), &mine].concat()).await?;
-    stream.flush().await?;
-    let body = read_body(stream, body_max).await?;
-    let proof = read_array(stream).await?;
-    if let Err(error) = keys.verify(&[b"dial", &purpose, &theirs, &mine, &body], &proof) {
-        stream.write_all(&[STATUS_WRONG_SECRET]).await?;
-        stream.flush().await?;
-        return Err(error);
-    }
-    Ok(Proven { version, purpose: kind, body, proof })
 }
 
 impl Proven {
@@ -304,6 +370,20 @@ impl Proven {
 
 fn clip(text: &str) -> &[u8] {
     &text.as_bytes()[..text.len().min(REFUSAL_BYTES_MAX)]
+}
+
+async fn write_start<S: AsyncWrite + Unpin>(stream: &mut S, version: u16, fields: &[u8], port: u16) -> io::Result<()> {
+    let mut message = [&MAGIC[..], &version.to_be_bytes(), fields].concat();
+    if version >= ENCRYPTING_VERSION {
+        message.extend(port.to_be_bytes());
+    }
+    stream.write_all(&message).await?;
+    stream.flush().await
+}
+
+async fn read_shared_port<S: AsyncRead + Unpin>(stream: &mut S, version: u16, mine: u16) -> io::Result<u16> {
+    let is_shared = version >= ENCRYPTING_VERSION && stream.read_u16().await? == mine;
+    Ok(if is_shared { mine } else { 0 })
 }
 
 /// The version of the other side.

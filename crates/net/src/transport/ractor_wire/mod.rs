@@ -1,8 +1,8 @@
 //! The production wire: TCP connections that this module accepts and dials, with `ractor_cluster` on top.
 //!
 //! ```text
-//! accept / dial ─▶ TLS, if any ─▶ handshake ─▶ introduction: one request, one reply
-//!                                        └──▶ link: session of ractor_cluster ─▶ batch receivers find each other
+//! accept / dial ─▶ handshake and TLS ─▶ introduction: one request, one reply
+//!                                  └──▶ link: session of ractor_cluster ─▶ batch receivers find each other
 //! ```
 //!
 //! This module replaces the listener of `ractor_cluster`, because one silent client blocks that listener, and its
@@ -23,9 +23,9 @@ mod stream;
 mod timeouts;
 
 use super::{
-    BATCH_BYTES_MAX, Counterpart, FRAME_BYTES_MAX, Handler, Identity, Introduced, Options, PROTOCOLS, Peer,
+    BATCH_BYTES_MAX, Counterpart, FRAME_BYTES_MAX, Handler, Identity, Introduced, Options, Peer,
     links::Links,
-    tls::Tls,
+    tls::{Anonymous, Tls},
     versions::Versions,
     wire::{DialError, Hello, Line, LinkId, Process, Wire},
 };
@@ -34,10 +34,10 @@ use crate::{
     impairment::Impairments,
     transport::ractor_wire::{
         batch_receiver::BatchReceiver,
-        handshake::{Answer, Keys, Purpose},
+        handshake::{Answer, Greeting, Keys, Purpose},
         pending_handshakes::PendingHandshakes,
         sessions::{Connection, Sessions, Stage, Subscription},
-        stream::{Channel, LinkStream},
+        stream::{Channel, LinkStream, Side},
     },
 };
 use bytes::{Buf, Bytes};
@@ -82,6 +82,9 @@ pub enum StartError {
     /// The cluster secret is empty.
     #[error("node links: the cluster secret is empty")]
     NoSecret,
+    /// The key that encrypts links cannot be created. The text describes the problem.
+    #[error("node links: cannot create a key: {0}")]
+    Key(String),
     /// `ractor` cannot start an actor.
     #[error("node links: {0}")]
     Actor(#[from] ractor::SpawnErr),
@@ -98,6 +101,7 @@ pub(super) struct RactorWire {
     keys: Keys,
     versions: Arc<Versions>,
     tls: Option<Tls>,
+    anonymous: Anonymous,
     /// Source address of outgoing connections. `None` lets the system choose.
     from: Option<Ipv4Addr>,
     server: ActorRef<NodeServerMessage>,
@@ -120,6 +124,7 @@ pub(super) async fn start(
     listener: TcpListener,
     handler: Arc<dyn Handler>,
     impairments: Impairments,
+    versions: Versions,
 ) -> Result<(Arc<Links>, Arc<RactorWire>), StartError> {
     crate::Invalid::first(options.problems()).map_err(StartError::Options)?;
     if identity.name.is_empty() || identity.name.len() > 255 {
@@ -129,8 +134,9 @@ pub(super) async fn start(
         return Err(StartError::NoSecret);
     }
     let keys = Keys::derive(&identity.secret);
+    let anonymous = Anonymous::new().map_err(|error| StartError::Key(error.to_string()))?;
     let links =
-        Links::new(identity.name.clone(), identity.boot_id, options.clone(), handler, impairments, Arc::default());
+        Links::new(identity.name.clone(), identity.boot_id, options.clone(), handler, impairments, versions.into());
     let sessions = Sessions::new(Arc::downgrade(&links));
     let server = start_server(&identity, &keys, &sessions, &links).await?;
     let receiver =
@@ -145,6 +151,7 @@ pub(super) async fn start(
         boot_id: identity.boot_id,
         keys,
         tls: identity.tls,
+        anonymous,
         from: dial::source(&listener),
         server,
         receiver,
@@ -217,7 +224,7 @@ impl RactorWire {
         stream::tune(&stream, self.options.keepalive)
             .map_err(|error| format!("cannot set up the connection to {address}: {error}"))?;
         let Some(tls) = &self.tls else { return Ok((Channel::Plain(stream), Counterpart::Anyone)) };
-        match timeout(self.options.handshake_timeout, tls.connect(stream)).await {
+        match timeout(self.options.handshake_timeout, tls.connect(stream::buffered(stream))).await {
             Ok(Ok((stream, peer))) => Ok((Channel::Tls(stream.into()), peer)),
             Ok(Err(error)) => Err(format!("{address}: {}", handshake::Error::from(error))),
             Err(_) => Err(format!("{address}: no TLS within {:?}", self.options.handshake_timeout)),
@@ -309,15 +316,14 @@ impl RactorWire {
         body: &[u8],
         within: Duration,
     ) -> Result<Reached, String> {
-        let mut version = *PROTOCOLS.end();
+        let mut version = self.versions.newest();
         loop {
-            let (mut channel, there) = self.connect(address).await?;
+            let (channel, there) = self.connect(address).await?;
             if let Some(name) = name {
                 there.check(name).map_err(|error| format!("{address}: {error}"))?;
             }
-            let shake = handshake::dial(&mut channel, &self.keys, version, purpose, body);
-            match timeout(within, shake).await {
-                Ok(Ok(answer)) => return Ok(Reached { channel, there, version, answer }),
+            match timeout(within, self.shake_hands(channel, version, purpose, body)).await {
+                Ok(Ok((channel, answer))) => return Ok(Reached { channel, there, version, answer }),
                 Ok(Err(handshake::Error::Version { theirs })) if theirs < version => {
                     if let Err(mismatch) = self.versions.check(theirs) {
                         let why = format!("{address}: {mismatch}");
@@ -330,6 +336,24 @@ impl RactorWire {
                 Err(_) => return Err(format!("{address}: no handshake within {within:?}")),
             }
         }
+    }
+
+    async fn shake_hands(
+        &self,
+        mut channel: Channel,
+        version: u16,
+        purpose: Purpose,
+        body: &[u8],
+    ) -> Result<(Channel, Answer), handshake::Error> {
+        let port = channel.loopback_port(Side::Dialler)?;
+        let greeting = Greeting::send(&mut channel, version, purpose, port).await?;
+        if greeting.is_downgraded(self.versions.newest()) {
+            return Err(handshake::Error::Downgrade);
+        }
+        let mut channel = channel.encrypt(&greeting, &self.anonymous, Side::Dialler).await?;
+        let binding = channel.binding()?;
+        let answer = greeting.prove(&mut channel, &self.keys, &binding, body).await?;
+        Ok((channel, answer))
     }
 }
 

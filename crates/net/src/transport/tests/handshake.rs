@@ -1,4 +1,5 @@
 use super::*;
+use crate::transport::ractor_wire::fuzzing::{accept, dial};
 use std::time::Duration;
 use tokio::{io::duplex, time::timeout};
 
@@ -45,6 +46,16 @@ async fn both_sides_with_the_secret_agree() {
 }
 
 #[tokio::test]
+async fn both_sides_need_tls_unless_they_name_the_same_loopback_port() {
+    for (dialler, acceptor, needs_tls) in [(0, 0, true), (5, 0, true), (0, 5, true), (5, 6, true), (5, 5, false)] {
+        let (mut near, mut far) = duplex(1 << 10);
+        let sent = Greeting::send(&mut near, VERSION, Purpose::Link, dialler);
+        let (sent, received) = tokio::try_join!(sent, Greeting::receive(&mut far, VERSION, acceptor)).unwrap();
+        assert_eq!([sent.needs_tls(), received.needs_tls()], [needs_tls; 2], "{dialler} and {acceptor}");
+    }
+}
+
+#[tokio::test]
 async fn refusals_reach_the_dialler_in_words() {
     for answer in [Answer::Unknown("who?".into()), Answer::Refused("no".into())] {
         let (dialed, _) = shake("s", "s", Purpose::Introduction, b"hi", answer.clone()).await;
@@ -64,9 +75,9 @@ async fn another_secret_is_refused_on_both_sides() {
 async fn an_acceptor_that_cannot_prove_itself_is_refused() {
     let (mut near, mut far) = duplex(1 << 20);
     let impostor = async {
-        let mut start = [0; 43];
+        let mut start = [0; 45];
         far.read_exact(&mut start).await.unwrap();
-        far.write_all(&[&MAGIC[..], &VERSION.to_be_bytes(), &[9; NONCE_BYTES]].concat()).await.unwrap();
+        far.write_all(&[&MAGIC[..], &VERSION.to_be_bytes(), &[9; NONCE_BYTES], &start[43..]].concat()).await.unwrap();
         let mut rest = [0; 4 + 2 + TAG_BYTES];
         far.read_exact(&mut rest).await.unwrap();
         // the dialler's own tag, sent back
@@ -84,9 +95,9 @@ async fn a_recorded_handshake_cannot_be_replayed() {
     let (mut near, far) = duplex(1 << 20);
     let (mut relay, mut target) = (far, duplex(1 << 20));
     let recorded = async {
-        let mut start = [0; 43];
+        let mut start = [0; 45];
         relay.read_exact(&mut start).await.unwrap();
-        relay.write_all(&[&MAGIC[..], &VERSION.to_be_bytes(), &[9; NONCE_BYTES]].concat()).await.unwrap();
+        relay.write_all(&[&MAGIC[..], &VERSION.to_be_bytes(), &[9; NONCE_BYTES], &start[43..]].concat()).await.unwrap();
         let mut rest = [0; 4 + 2 + TAG_BYTES];
         relay.read_exact(&mut rest).await.unwrap();
         drop(relay);
@@ -152,7 +163,8 @@ async fn lengths_out_of_range_end_it_before_they_are_believed() {
     ] {
         let (mut near, mut far) = duplex(1 << 20);
         near.write_all(
-            &[&MAGIC[..], &VERSION.to_be_bytes(), &[purpose], &[0; NONCE_BYTES], &(len as u32).to_be_bytes()].concat(),
+            &[&MAGIC[..], &VERSION.to_be_bytes(), &[purpose], &[0; NONCE_BYTES + 2], &(len as u32).to_be_bytes()]
+                .concat(),
         )
         .await
         .unwrap();

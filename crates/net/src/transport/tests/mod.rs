@@ -2,6 +2,7 @@
 
 mod app_actors;
 mod conformance;
+mod encryption;
 mod faults;
 mod impaired;
 mod processes;

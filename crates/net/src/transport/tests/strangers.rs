@@ -21,10 +21,16 @@ async fn target(options: Options, secret: &str) -> Target {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let identity = Identity::new(format!("{:016x}", rand::random::<u64>()), secret);
-    let (links, wire) =
-        ractor_wire::start(&options, identity, listener, Arc::new(Obedient::default()), Impairments::none())
-            .await
-            .unwrap();
+    let (links, wire) = ractor_wire::start(
+        &options,
+        identity,
+        listener,
+        Arc::new(Obedient::default()),
+        Impairments::none(),
+        Default::default(),
+    )
+    .await
+    .unwrap();
     Target { wire, links, address }
 }
 
@@ -106,6 +112,21 @@ async fn silence_and_half_a_handshake_end_at_the_deadline() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn silence_and_garbage_in_place_of_tls_are_closed_and_counted() {
+    let target = target(hasty(), "secret").await;
+    let greeting = [&b"QUORATE\n"[..], &PROTOCOLS.end().to_be_bytes(), &[1], &[0; 32], &[0; 2]].concat();
+    let half_a_record = b"\x16\x03\x01\x02\x00\x01";
+    for rest in [&b""[..], half_a_record, &[0xff; 1000]] {
+        let mut stream = target.connect().await;
+        stream.write_all(&[&greeting, rest].concat()).await.unwrap();
+        closed(stream).await;
+    }
+    target.wait_rejected(3, "every stranger is counted").await;
+    target.assert_serves().await;
+    target.links.close(PATIENCE).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_flood_is_bounded_and_does_not_keep_friends_out() {
     // The handshake timeout is long, so without the limit these connections would stay for the whole test.
     let options = Options { handshake_timeout: PATIENCE * 100, handshakes_max: 8, ..Options::default() };
@@ -169,7 +190,7 @@ async fn options_and_identities_that_cannot_work_are_refused() {
 }
 
 /// Listens like a node that knows only this version, and passes its connections on to `behind`.
-async fn acceptor_of(version: u16, behind: String) -> String {
+pub(super) async fn acceptor_of(version: u16, behind: String) -> String {
     let front = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = front.local_addr().unwrap().to_string();
     let own = [b"QUORATE\n".as_slice(), &version.to_be_bytes()].concat();
@@ -189,20 +210,6 @@ async fn acceptor_of(version: u16, behind: String) -> String {
         }
     });
     address
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn last_release_is_asked_in_its_own_version_until_the_upgrade_has_ended() {
-    let (target, caller) = (target(hasty(), "secret").await, target(hasty(), "secret").await);
-    let address = acceptor_of(*PROTOCOLS.start(), target.address.clone()).await;
-    let ask = || caller.links.introduce(address.clone(), "newcomer".into(), PATIENCE);
-    assert_eq!(ask().await.unwrap().0, "nice to meet you, newcomer");
-    assert_eq!(caller.links.older_peer(), None);
-    target.links.refuse_protocols_below(*PROTOCOLS.end());
-    let refusal = ask().await.unwrap_err();
-    assert!(refusal.contains("refused: ") && refusal.contains("upgrade the older node"), "{refusal}");
-    caller.links.close(PATIENCE).await;
-    target.links.close(PATIENCE).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -9,13 +9,13 @@ use tokio::{
 };
 
 /// Forwards everything between its client and `target`, and records it.
-struct Wiretap {
-    address: String,
+pub(super) struct Wiretap {
+    pub address: String,
     heard: Arc<Mutex<Vec<u8>>>,
 }
 
 impl Wiretap {
-    async fn start(target: String) -> Self {
+    pub async fn start(target: String) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (address, heard) = (listener.local_addr().unwrap().to_string(), Arc::<Mutex<Vec<u8>>>::default());
         let all = heard.clone();
@@ -30,7 +30,7 @@ impl Wiretap {
         Self { address, heard }
     }
 
-    fn heard(&self, what: &[u8]) -> bool {
+    pub fn heard(&self, what: &[u8]) -> bool {
         self.heard.lock().unwrap().windows(what.len()).any(|window| window == what)
     }
 }
@@ -55,7 +55,7 @@ fn eager() -> Options {
 }
 
 /// A name that no other test has, because ractor's registries belong to the process.
-fn name() -> String {
+pub(super) fn name() -> String {
     format!("{:016x}", rand::random::<u64>())
 }
 
@@ -91,10 +91,10 @@ async fn introduction(a: &Node, b: &Node) -> Result<Bytes, String> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_that_is_said_can_be_read_on_the_way() {
     let words = b"the goods are in the blue van";
-    for encrypted in [false, true] {
+    for is_certified in [false, true] {
         let certificates = Certificates::new();
         let (one, two) = (name(), name());
-        let files = |name: &str| if encrypted { certificates.issue(name) } else { Default::default() };
+        let files = |name: &str| if is_certified { certificates.issue(name) } else { Default::default() };
         let (a, b) = (node(1, &one, files(&one)).await, node(2, &two, files(&two)).await);
         let tap = Wiretap::start(b.peer.address.clone()).await;
         a.transport.set_peers(NodeId(1), vec![Peer { address: tap.address.clone(), ..b.peer.clone() }]);
@@ -102,10 +102,10 @@ async fn nothing_that_is_said_can_be_read_on_the_way() {
         a.wait_link(&b, "up through the tap", |state| state.up).await;
         assert_eq!(a.ask(&b, words.to_vec()).await.unwrap(), &words[..]);
         let (met, by) = a.transport.introduce(tap.address.clone(), words.to_vec().into(), PATIENCE).await.unwrap();
-        assert_eq!((by.may_be(&two), by.may_be("another")), (true, !encrypted));
+        assert_eq!((by.may_be(&two), by.may_be("another")), (true, !is_certified));
         assert!(met.ends_with(words));
-        assert_eq!(tap.heard(words), !encrypted, "encrypted: {encrypted}");
-        assert_eq!(tap.heard(one.as_bytes()), !encrypted, "names are not to be seen, either");
+        assert!(!tap.heard(words), "certificates: {is_certified}");
+        assert!(!tap.heard(one.as_bytes()), "names are not to be seen, either");
         tokio::join!(a.transport.close(PATIENCE), b.transport.close(PATIENCE));
     }
 }

@@ -5,7 +5,7 @@ use std::{fmt, sync::Arc};
 /// The names that the other side of a connection may claim.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Counterpart {
-    /// Any name. There is no TLS: the other side has only proved that it knows the cluster secret.
+    /// Any name. There are no certificates: the other side has only proved that it knows the cluster secret.
     Anyone,
     /// One of the names in its certificate.
     Named(Arc<[String]>),

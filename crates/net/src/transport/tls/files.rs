@@ -1,18 +1,17 @@
 //! Loads three PEM files into the form that rustls takes.
 
-use super::trust::AsOfAClient;
+use super::{
+    configs::{client_config, provider, server_config},
+    trust::AsOfAClient,
+};
 use crate::files::pem::{Leaf, PemFile, now};
 use quorate_telemetry::__private::program;
 use std::{path::PathBuf, sync::Arc};
 use tokio_rustls::rustls::{
     self, ClientConfig, RootCertStore, ServerConfig,
-    client::Resumption,
-    crypto::CryptoProvider,
     pki_types::{CertificateDer, UnixTime},
-    server::{NoServerSessionStorage, WebPkiClientVerifier, danger::ClientCertVerifier},
+    server::{WebPkiClientVerifier, danger::ClientCertVerifier},
 };
-
-pub(super) type Provider = Arc<CryptoProvider>;
 
 pub(super) struct Files {
     pub ca: PemFile,
@@ -39,8 +38,7 @@ impl Files {
         let chain = self.certificate.certificates()?;
         let key = self.key.private_key()?;
         let leaf = Leaf::parse(&chain[0]).map_err(|error| self.certificate.refused(error))?;
-        let provider: Provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider.clone()).build();
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider()).build();
         let verifier = verifier.map_err(|error| self.ca.refused(error))?;
         trusts_itself(&*verifier, &chain).map_err(|error| self.certificate.refused(explain(&error, name, &leaf)))?;
         if !leaf.names.iter().any(|one| one == name) {
@@ -53,28 +51,10 @@ impl Files {
         let pair = |error: rustls::Error| {
             self.key.refused(format_args!("is not the key of transport.tls.certificate_file ({error})"))
         };
-        let only_1_3 = [&rustls::version::TLS13];
-        let mut client = ClientConfig::builder_with_provider(provider.clone())
-            .with_protocol_versions(&only_1_3)
-            .map_err(|error| error.to_string())?
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(AsOfAClient {
-                verifier: verifier.clone(),
-                provider: provider.clone(),
-            }))
-            .with_client_auth_cert(chain.clone(), key.clone_key())
-            .map_err(pair)?;
-        client.resumption = Resumption::disabled();
-        client.enable_sni = false;
-        let mut server = ServerConfig::builder_with_provider(provider)
-            .with_protocol_versions(&only_1_3)
-            .map_err(|error| error.to_string())?
-            .with_client_cert_verifier(verifier)
-            .with_single_cert(chain, key)
-            .map_err(pair)?;
-        server.session_storage = Arc::new(NoServerSessionStorage {});
-        server.send_tls13_tickets = 0;
-        Ok(Loaded { client: client.into(), server: server.into(), not_after: leaf.not_after })
+        let trust = Arc::new(AsOfAClient { verifier: verifier.clone(), provider: provider() });
+        let client = client_config(trust, |builder| builder.with_client_auth_cert(chain.clone(), key.clone_key()));
+        let server = server_config(|builder| builder.with_client_cert_verifier(verifier).with_single_cert(chain, key));
+        Ok(Loaded { client: client.map_err(pair)?, server: server.map_err(pair)?, not_after: leaf.not_after })
     }
 }
 

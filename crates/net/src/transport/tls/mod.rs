@@ -1,5 +1,5 @@
 //! Mutual TLS on node links. Each side shows a certificate that names its node and was issued by the cluster's own
-//! authority.
+//! authority. Nodes without certificates use the module `anonymous` instead.
 //!
 //! ```text
 //! quorate certs ─▶ Authority ─▶ PEM files ─▶ Loaded (rustls) ─┬─ connect ─▶ Channel + Counterpart
@@ -13,8 +13,10 @@
 //! - The code that receives a claimed name compares it with the certificate ([`Counterpart::may_be`]).
 //! - The proof of the cluster secret is required in addition.
 
+mod anonymous;
 #[cfg(any(test, feature = "authority"))]
 mod authority;
+mod configs;
 mod counterpart;
 mod failure;
 mod files;
@@ -31,18 +33,19 @@ use files::Loaded;
 use quorate_telemetry::__private::program;
 use serde::{Deserialize, Serialize};
 use std::{fmt, io, path::PathBuf, sync::Arc};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{
     TlsAcceptor, TlsConnector, TlsStream,
     rustls::{self, pki_types::ServerName},
 };
 
+pub(super) use anonymous::{Anonymous, binding};
 #[cfg(any(test, feature = "authority"))]
 pub use authority::{Authority, Issued};
 pub use counterpart::Counterpart;
 pub use failure::Failure;
 
-/// The files of this node's certificate. Set all three, or none; without them, links are not encrypted.
+/// The files of this node's certificate. Set all three, or none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
@@ -121,7 +124,10 @@ impl Tls {
     ///
     /// # Errors
     /// The connection broke, or one side does not trust the other; [`Failure`] describes the reason.
-    pub async fn connect(&self, stream: TcpStream) -> io::Result<(TlsStream<TcpStream>, Counterpart)> {
+    pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        stream: S,
+    ) -> io::Result<(TlsStream<S>, Counterpart)> {
         let loaded = self.loaded.current();
         // No name is sent. The name in the certificate is compared later with the one that the peer claims.
         let nobody = ServerName::IpAddress(std::net::Ipv4Addr::UNSPECIFIED.into());
@@ -134,7 +140,10 @@ impl Tls {
     ///
     /// # Errors
     /// As for [`Tls::connect`].
-    pub async fn accept(&self, stream: TcpStream) -> io::Result<(TlsStream<TcpStream>, Counterpart)> {
+    pub async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        stream: S,
+    ) -> io::Result<(TlsStream<S>, Counterpart)> {
         let loaded = self.loaded.current();
         let stream = TlsAcceptor::from(loaded.server.clone()).accept(stream).await?;
         let dialler = counterpart(stream.get_ref().1)?;

@@ -5,7 +5,7 @@
 //! for client certificates. It is also used for the node that accepts, so a certificate is valid for both roles or for
 //! neither.
 
-use super::files::Provider;
+use super::configs::Provider;
 use std::sync::Arc;
 use tokio_rustls::rustls::{
     DigitallySignedStruct, Error, SignatureScheme,

@@ -1,13 +1,11 @@
 //! The part of a backup that comes from the catalog, and from no shard.
 //!
-//! It is the member `annex` of the header's JSON, because the released [`BackupHeader`](super::BackupHeader) can get no
-//! new field.
+//! It is the member `annex` of the header's JSON.
 
 use super::RestoreError;
 use crate::{
     catalog::{ShortFingerprints, StoredToken, TokenChange, View},
     cluster::{AskError, AskOptions, Cluster},
-    features::Feature,
     request::Unavailable,
 };
 use futures::future::BoxFuture;
@@ -20,17 +18,14 @@ pub(super) struct Annex {
     /// The stored access tokens by their hashes, also the suspended ones.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     tokens: BTreeMap<String, StoredToken>,
-    /// The shared settings. Older builds ignore them, so a backup of any format has them.
+    /// The shared settings.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub settings: ShortFingerprints,
 }
 
 impl Annex {
-    /// The annex of a backup with this format.
-    pub fn of(view: &View, format: u16) -> Self {
-        let has_tokens = format >= Feature::SuspendedTokens.since();
-        let tokens = if has_tokens { view.later.tokens.by_hash() } else { BTreeMap::new() };
-        Self { tokens, settings: view.later.settings_for_backup() }
+    pub fn of(view: &View) -> Self {
+        Self { tokens: view.later.tokens.by_hash(), settings: view.later.settings_for_backup() }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -40,10 +35,10 @@ impl Annex {
 
 impl Cluster {
     /// A catalog without a quorum does not prevent a backup: this node's copy stands in for it.
-    pub(super) fn read_annex(&self, format: u16) -> BoxFuture<'_, Annex> {
+    pub(super) fn read_annex(&self) -> BoxFuture<'_, Annex> {
         Box::pin(async move {
             let view = self.node().read_catalog().await;
-            Annex::of(&view.unwrap_or_else(|| self.node().view()), format)
+            Annex::of(&view.unwrap_or_else(|| self.node().view()))
         })
     }
 
@@ -54,7 +49,6 @@ impl Cluster {
             if annex.tokens.is_empty() {
                 return Ok(());
             }
-            self.require(Feature::SuspendedTokens).map_err(|refusal| unfinished(&refusal))?;
             match self.change_tokens(TokenChange::Restore(annex.tokens), AskOptions::default()).await {
                 Ok(()) => Ok(()),
                 Err(AskError::Rejected(refusal)) => Err(unfinished(&refusal)),

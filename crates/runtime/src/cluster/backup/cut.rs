@@ -106,7 +106,7 @@ impl Cluster {
             header.record_hold(id);
         }
         let reporter = Some(Cluster::of(vec![self.node().clone()]));
-        Ok(Backup { header, annex: self.read_annex(state_format).await, pins, reporter })
+        Ok(Backup { header, annex: self.read_annex().await, pins, reporter })
     }
 }
 

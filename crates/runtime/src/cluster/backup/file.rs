@@ -283,6 +283,7 @@ pub fn magic() -> Bytes {
 
 /// A checked part of a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Section {
     /// The first section, which describes the backup.
     Header(BackupHeader),

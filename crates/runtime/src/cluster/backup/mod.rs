@@ -11,6 +11,7 @@ mod salvage;
 mod settings;
 #[cfg(test)]
 mod size_tests;
+mod suspension;
 #[cfg(test)]
 mod tests;
 mod waiting;

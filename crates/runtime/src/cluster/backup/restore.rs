@@ -18,7 +18,6 @@ use super::{BackupHeader, BackupId, BackupReader, DamagedBackup, STATE_FORMAT, S
 use crate::{
     catalog::SettingDifference,
     cluster::handle::Cluster,
-    features::Feature,
     owner::{Answer, Ask},
     replica::{
         Registry,
@@ -64,6 +63,7 @@ pub struct RestoredBackup {
 
 /// The reason why a backup was not restored.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum RestoreError {
     /// The file is not a backup, or it is damaged or incomplete.
     #[error("the backup is damaged: {0}")]
@@ -132,7 +132,6 @@ impl Cluster {
             router,
             registry,
             oldest,
-            may_keep_feed: self.supports(Feature::RestoreBesideFeed),
             header: None,
             format_1: None,
             reshard: None,
@@ -145,9 +144,6 @@ impl Cluster {
         while let Some(part) = restore.next_part(&mut file).await? {
             reader.feed(&part.map_err(|error| RestoreError::Unreadable(error.to_string()))?);
             while let Some(section) = reader.next_section().map_err(|error| refused(&reader, error))? {
-                if matches!(section, Section::Header(_)) {
-                    self.check_pinned_settings(&reader.annex().settings)?;
-                }
                 if section == Section::Trailer && !restore.was_before {
                     self.restore_annex(reader.annex().clone()).await?;
                 }
@@ -194,8 +190,6 @@ struct Restoring {
     registry: Arc<Registry>,
     /// The protocol and the name of the member with the oldest build.
     oldest: Option<(u16, String)>,
-    /// True if every member knows [`Ask::BeginRestore`].
-    may_keep_feed: bool,
     header: Option<BackupHeader>,
     /// A backup of format 1, while it is read.
     format_1: Option<Collected>,
@@ -398,11 +392,7 @@ impl Restoring {
 
     async fn begin_shard(&mut self, backup: BackupId, cluster: ClusterId, head: ShardHead) -> Result<(), RestoreError> {
         let shard = head.shard;
-        let begin = if self.may_keep_feed {
-            Ask::BeginRestore { backup, cluster, head }
-        } else {
-            Ask::Restore { backup, step: Restore::Begin { cluster, head } }
-        };
+        let begin = Ask::BeginRestore { backup, cluster, head };
         accepted(shard, ask(&self.router, shard, begin, STEP_WAIT).await?).map(drop)
     }
 

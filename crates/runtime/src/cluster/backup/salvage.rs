@@ -155,7 +155,7 @@ impl Salvage {
             entity_types,
             shards: pinned.iter().map(|pinned| pinned.head().clone()).collect(),
         };
-        let annex = Annex::of(&identity.view, STATE_FORMAT);
+        let annex = Annex::of(&identity.view);
         Ok(Self { header, annex, node: identity.name, shards, pinned, _copy: None })
     }
 

@@ -1,10 +1,8 @@
 //! Compares the shared settings of a backup with those of the cluster that it is restored into.
 
-use super::RestoreError;
 use crate::{
     catalog::{CATALOG_ID, Catalog, Command, RestoredChange, SettingDifference, ShortFingerprints},
     cluster::{AskError, Cluster},
-    features::Feature,
     request::Unavailable,
 };
 use futures::future::BoxFuture;
@@ -25,29 +23,15 @@ impl Cluster {
         })
     }
 
-    /// A cluster with older members cannot make work wait for a pinned setting, so it needs the backup's value.
-    pub(super) fn check_pinned_settings(&self, backup: &ShortFingerprints) -> Result<(), RestoreError> {
-        let Err(refusal) = self.require(Feature::RestoredSettings) else { return Ok(()) };
-        let differences = self.shared_settings().differences_from(backup, &self.node().view());
-        match differences.into_iter().find(|difference| difference.blocks.is_some()) {
-            Some(SettingDifference { key, detail, .. }) => Err(RestoreError::Incompatible(format!(
-                "`{key}` {detail}, and {refusal}; give the nodes the backup's value, or finish the upgrade"
-            ))),
-            None => Ok(()),
-        }
-    }
-
-    /// Stores the backup's pinned settings. It must run before the first shard opens.
+    /// Stores the backup's pinned settings, and suspends job handlers. It must run before the first shard opens.
     pub(super) fn expect_settings<'a>(
         &'a self,
         backup: &'a ShortFingerprints,
     ) -> BoxFuture<'a, Result<(), Unavailable>> {
         Box::pin(async move {
-            if !self.supports(Feature::RestoredSettings) {
-                return Ok(());
-            }
             let mut pinned = backup.clone();
             pinned.retain(|key, _| self.shared_settings().is_pinned(key));
+            pinned.extend(self.shared_settings().suspensions());
             self.founded().await?;
             self.change_restored(RestoredChange::Expect(pinned)).await
         })
@@ -71,7 +55,7 @@ impl Cluster {
         })
     }
 
-    async fn change_restored(&self, change: RestoredChange) -> Result<(), Unavailable> {
+    pub(super) async fn change_restored(&self, change: RestoredChange) -> Result<(), Unavailable> {
         match self.entity::<Catalog>(CATALOG_ID).ask(Command::ChangeRestored(change)).await {
             Ok(_) => {}
             Err(AskError::Unavailable(why)) => return Err(why),

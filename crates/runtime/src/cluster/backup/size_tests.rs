@@ -7,7 +7,6 @@ use crate::{
         Clock, Cluster, Consistency,
         builder::{in_memory_configs, in_memory_links},
     },
-    config::Settings,
     node::{Engines, Node},
     owner::{Answer, Ask, Services},
     replica::{
@@ -85,8 +84,7 @@ async fn revoked_pin_fails_the_backup_with_its_cause() {
     registry.add_entity::<Catalog>();
     let engines =
         Engines { storage, empty: None, links, gossip: None, clock: Clock::movable().0, faults: None, boot_id: 1 };
-    let settings = Settings { released: config, added: Default::default() };
-    let node = Node::start(settings, (Arc::new(registry), Services::default()), engines).await.expect("starts");
+    let node = Node::start(config, (Arc::new(registry), Services::default()), engines).await.expect("starts");
     let cluster = Cluster::of(vec![node]);
     cluster.ready(TIMEOUT).await.expect("ready");
 

@@ -38,6 +38,7 @@ pub struct FeedChange {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
 pub enum ChangeKind {
     /// The entity existed during the snapshot.
     Snapshot,

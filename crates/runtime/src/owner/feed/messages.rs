@@ -16,7 +16,7 @@ pub enum FeedAsk {
     },
     /// Gives the shard these settings, unless it has them or later ones.
     Set(Settings),
-    /// Asks where a position from before a move to more shards goes on. Needs protocol 5.
+    /// Asks where a position from before a move to more shards goes on.
     Succession(Position),
 }
 

@@ -87,7 +87,7 @@ async fn until_grown(session: &Session, index: u64) {
 async fn set(session: &Session, settings: Settings) -> Answer {
     if session.machine.look(|state| state.feed.record().revision) < settings.revision {
         if session.machine.hold().is_set() {
-            return Answer::Unavailable(Unavailable::held());
+            return Answer::Unavailable(Unavailable::Held);
         }
         if !session.submitter.upkeep(&Item::Feed(FeedStep::Set { settings, epoch: rand::random() })).await {
             return Answer::Unknown;

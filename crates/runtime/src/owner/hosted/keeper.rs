@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     clock::deadline_after,
-    owner::{failures::ActorKind, session::Session},
+    owner::{Answer, failures::ActorKind, session::Session},
     replica::applied::dead_letters::shorten,
     request::Unavailable,
 };
@@ -210,8 +210,8 @@ impl Keeper {
             self.note("it was killed, because it has not stopped in time", End::Stopped);
         }
         self.slot.set(Phase::Stopping);
-        self.slot.lock().mailbox.take_back(|cast| self.remake(cast));
         let ended = self.actors.supervisor.take_end(instance.actor.get_id()).await;
+        self.end_requests(ended.as_ref());
         self.judge(ended, stop.is_some(), lease.is_some())
     }
 
@@ -273,6 +273,20 @@ impl Keeper {
             self.slot.until_idle(self.actors.of.hosting.idle).await;
             Stop::Planned { began: Instant::now() }
         }
+    }
+
+    /// Answers the requests that an instance has begun before its end, and takes the others back.
+    fn end_requests(&self, ended: Option<&Ended>) {
+        let answer = match ended {
+            Some(Ended::Failed(error)) => {
+                let key = self.slot.key.to_string();
+                Answer::Unavailable(Unavailable::ActorFailed { key, cause: shorten(error.clone()) })
+            }
+            Some(Ended::Stopped(_)) | None => Answer::Unknown,
+        };
+        let mut state = self.slot.lock();
+        state.mailbox.answer_open(&answer);
+        state.mailbox.take_back(|cast| self.remake(cast));
     }
 
     /// Notes the failure of an instance that has ended, if there is one.

@@ -127,11 +127,14 @@ impl Session {
     }
 }
 
-/// Also waits for room in the next instance's mailbox.
+/// Also waits until the next instance can run, and has room in its mailbox.
 async fn tell(others: &dyn OtherShards, ask: ActorAsk, deadline: Instant) -> Result<(), Unavailable> {
+    use Unavailable::{ActorDown, Held, Overloaded, TooOld};
     loop {
         match others.tell_actor(ask.clone()).await {
-            Err(Unavailable::Overloaded { .. }) if Instant::now() < deadline => sleep(PAUSE).await,
+            Err(Overloaded { .. } | ActorDown { .. } | Held | TooOld { .. }) if Instant::now() < deadline => {
+                sleep(PAUSE).await
+            }
             told => return told,
         }
     }

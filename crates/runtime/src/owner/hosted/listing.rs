@@ -16,13 +16,6 @@ use tokio::time::Instant;
 const HANGS_AFTER: Duration = Duration::from_secs(10);
 
 impl Session {
-    /// The list for a node that knows neither consumers nor the age of requests.
-    pub(in crate::owner) fn list_actors(&self, query: &ActorQuery) -> Vec<ActorStatus> {
-        let mut lines = self.actor_lines(query);
-        query.cut(&mut lines);
-        lines.into_iter().map(|line| line.status).collect()
-    }
-
     pub(super) fn supervised(&self, query: &ActorQuery) -> Vec<ActorLine> {
         let mut lines = self.actor_lines(query);
         lines.extend(self.consumer_lines());

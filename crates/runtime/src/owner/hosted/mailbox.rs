@@ -17,7 +17,7 @@ use futures::FutureExt;
 use quorate_net::__private::supervision;
 use ractor::ActorCell;
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     time::Duration,
 };
 use tokio::{
@@ -30,8 +30,10 @@ pub struct Mailbox {
     queue: VecDeque<(Request, Message)>,
     /// A request without a marker has not reached ractor's mailbox.
     sent: VecDeque<(Request, Option<Marker>)>,
-    /// The times of the requests that have begun, and whose callers wait, by their numbers.
-    open: BTreeMap<u64, Times>,
+    /// The requests that have begun, and whose callers wait, by their numbers.
+    open: BTreeMap<u64, Open>,
+    /// The numbers of the requests whose reply ports have closed without a reply, while the cause is not known.
+    closed_ports: BTreeSet<u64>,
     handling: Option<Handling>,
     last_number: u64,
 }
@@ -53,14 +55,19 @@ pub struct Cast {
     pub receipt: Answer,
     /// Keeps the reply port open, because an actor may treat a closed one as an error.
     pub reply: Option<Reply>,
-    /// RELEASED-IS-FOREVER: only a tell counts against `waiting_max`, because released programs send any number of the others.
-    pub is_tell: bool,
 }
 
 #[derive(Clone, Copy)]
 pub struct Times {
     pub arrived: Instant,
     pub deadline: Instant,
+}
+
+/// A request that has begun, and whose caller waits.
+struct Open {
+    times: Times,
+    /// Gets the failure of the actor. Dropping it tells the caller that the outcome is unknown for another reason.
+    caller: Option<oneshot::Sender<Answer>>,
 }
 
 /// The message that the actor is handling.
@@ -83,18 +90,10 @@ impl Mailbox {
         (self.last_number, answer)
     }
 
-    /// True if `limit` requests have not ended. Of the casts, only tells count.
+    /// True if `limit` requests have not ended.
     pub fn is_full(&self, limit: usize) -> bool {
-        let holder = self.handling.as_ref().filter(|handling| handling.holds_place);
-        let handled = holder.and_then(|handling| handling.request.as_ref());
-        let all = self.queue.len() + self.sent.len() + self.open.len() + usize::from(handled.is_some());
-        if all < limit {
-            return false;
-        }
-        let queued = self.queue.iter().map(|(request, _)| request);
-        let requests = queued.chain(self.sent.iter().map(|(request, _)| request)).chain(handled);
-        let counted = requests.filter(|request| request.cast.as_ref().is_none_or(|cast| cast.is_tell));
-        counted.count() + self.open.len() >= limit
+        let holds_place = self.handling.as_ref().is_some_and(|handling| handling.holds_place);
+        self.queue.len() + self.sent.len() + self.open.len() + usize::from(holds_place) >= limit
     }
 
     pub fn has_queued(&self) -> bool {
@@ -123,7 +122,7 @@ impl Mailbox {
     /// The times of the requests that the present instance has.
     pub fn in_use(&self) -> impl Iterator<Item = Times> {
         let sent = self.sent.iter().map(|(request, _)| request.times);
-        sent.chain(self.open.values().copied()).chain(self.handled())
+        sent.chain(self.open.values().map(|open| open.times)).chain(self.handled())
     }
 
     /// The times of all requests.
@@ -155,8 +154,25 @@ impl Mailbox {
         at.and_then(|at| self.queue.remove(at)).is_some()
     }
 
+    /// Notes that a reply port has closed without a reply. If the actor is handling a message, it may be failing, so the
+    /// caller waits for the end of that message.
+    pub fn note_closed_port(&mut self, number: u64) {
+        self.closed_ports.insert(number);
+        if self.handling.is_none() {
+            self.release_closed_ports();
+        }
+    }
+
+    /// Gives the callers of the requests that have begun the answer that counts if no reply comes.
+    pub fn answer_open(&mut self, answer: &Answer) {
+        for caller in self.open.values_mut().filter_map(|open| open.caller.take()) {
+            _ = caller.send(answer.clone());
+        }
+    }
+
     /// Notes that a caller does not wait any more.
     pub fn end_wait(&mut self, number: u64, is_answered: bool) {
+        self.closed_ports.remove(&number);
         let was_open = self.open.remove(&number).is_some();
         if is_answered {
             return;
@@ -188,8 +204,10 @@ impl Mailbox {
             if let Some(cast) = &request.cast {
                 request.times.deadline = deadline_after(cast.time);
             }
-            if request.caller.take().is_some_and(|caller| !caller.is_closed()) {
-                self.open.insert(request.number, request.times);
+            if let Some(caller) = request.caller.take()
+                && !caller.is_closed()
+            {
+                self.open.insert(request.number, Open { times: request.times, caller: Some(caller) });
                 holds_place = false;
             }
         }
@@ -200,6 +218,7 @@ impl Mailbox {
     /// Notes that the actor has handled its message. Returns the time that this took, unless it was a request.
     pub fn finish(&mut self) -> Option<Duration> {
         let Handling { since, request, .. } = self.handling.take()?;
+        self.release_closed_ports();
         let Some(request) = request else { return Some(since.elapsed()) };
         if let Some(cast) = request.cast
             && let Some(mut reply) = cast.reply
@@ -227,6 +246,15 @@ impl Mailbox {
     pub fn take_casts(&mut self) -> Vec<Bytes> {
         self.refuse(&ASK_AGAIN, |_| true);
         self.queue.drain(..).filter_map(|(request, _)| Some(request.cast?.request)).collect()
+    }
+
+    /// Ends the wait of the callers whose ports the actor has dropped without a failure.
+    fn release_closed_ports(&mut self) {
+        for number in &self.closed_ports {
+            if let Some(open) = self.open.get_mut(number) {
+                open.caller = None;
+            }
+        }
     }
 
     /// Returns `false` if the queue is empty, or if the actor takes no more messages.

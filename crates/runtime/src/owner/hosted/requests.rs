@@ -44,7 +44,7 @@ pub enum Awaited {
     Mailbox,
 }
 
-/// A question about hosted actors that needs [`HostedAsk::SINCE`].
+/// A question about hosted actors.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum HostedAsk {
     Tell(ActorAsk),
@@ -65,11 +65,6 @@ pub enum HostedAnswer {
     /// False if the owner has no such actor.
     Restarted(bool),
     List(Vec<ActorLine>),
-}
-
-impl HostedAsk {
-    /// The first protocol version that has these questions.
-    pub const SINCE: u16 = 6;
 }
 
 impl ShardHost {
@@ -138,7 +133,7 @@ impl Actors {
         if hosting.ids.is_some() {
             let slot = known.as_ref().ok_or_else(|| Unavailable::no_such_id(&ask.name, &ask.id))?;
             if session.machine.hold().is_set() && !matches!(slot.lock().phase, Phase::Running { .. }) {
-                return Err(Unavailable::held().into());
+                return Err(Unavailable::Held.into());
             }
         }
         let prepared = self.of.code.prepare(&ask.request, ask.time_left);
@@ -176,8 +171,7 @@ fn reply_or_cast(reply: Replying, ask: &ActorAsk, awaited: Awaited) -> (Option<R
         (Awaited::Reply, Replying::Now(reply)) => (answer_with(reply), None),
         (Awaited::Mailbox, reply) => (Answer::Service(Bytes::new()), reply.later()),
     };
-    let is_tell = awaited == Awaited::Mailbox;
-    (None, Some(Cast { request: ask.request.clone(), time: ask.time_left, receipt, reply, is_tell }))
+    (None, Some(Cast { request: ask.request.clone(), time: ask.time_left, receipt, reply }))
 }
 
 fn answer_with(reply: Option<Vec<u8>>) -> Answer {
@@ -206,8 +200,9 @@ async fn answer_of(waiter: &mut Waiter, reply: &mut Option<Reply>) -> Answer {
             waiter.is_answered = true;
             return answer_with(replied);
         }
+        waiter.note_closed_port();
     }
-    // The port has closed. Only the slot knows whether the request had begun.
+    // The port has closed. Only the slot knows whether the request had begun, and whether the actor has failed.
     let answer = (&mut waiter.answer).await.unwrap_or(Answer::Unknown);
     waiter.is_answered = true;
     answer

@@ -70,7 +70,7 @@ pub struct InstanceNotes {
 pub struct Waiter {
     slot: Arc<Slot>,
     number: u64,
-    /// Gets the answer to a request that has not begun. It closes when the request begins.
+    /// Gets the answer if that is not the actor's reply. It closes if the outcome is unknown.
     pub answer: oneshot::Receiver<Answer>,
     pub is_answered: bool,
 }
@@ -117,7 +117,7 @@ impl Slot {
         if state.leaving.is_some() {
             return Err(NotAdmitted::Leaving);
         }
-        if cast.as_ref().is_none_or(|cast| cast.is_tell) && state.mailbox.is_full(waiting_max) {
+        if state.mailbox.is_full(waiting_max) {
             return Err(Unavailable::actor_limit("waiting_max", &self.key.entity_type).into());
         }
         let is_cast = cast.is_some();
@@ -153,6 +153,7 @@ impl Slot {
     pub fn close(&self) -> Vec<Bytes> {
         let mut state = self.lock();
         state.leaving.get_or_insert_with(Instant::now);
+        state.mailbox.answer_open(&Answer::Unknown);
         state.mailbox.take_casts()
     }
 
@@ -271,6 +272,10 @@ impl State {
 }
 
 impl Waiter {
+    pub fn note_closed_port(&self) {
+        self.slot.lock().mailbox.note_closed_port(self.number);
+    }
+
     /// Takes the request out of the queue, and returns the reason why it is still there. `None` if it has left the queue.
     pub fn withdraw(&self) -> Option<Unavailable> {
         let mut state = self.slot.lock();

@@ -45,7 +45,7 @@ impl<A: Hosted> Actor for Watched<A> {
     ) -> Result<(), ActorProcessingErr> {
         self.watcher.slot.begin_message();
         let handled = self.watcher.run(pin!(self.actor.handle(me, message, state))).await;
-        // Released programs end with `reply.send(…)?`. A caller that has left must not cost them their state.
+        // Handlers may end with `reply.send(…)?`. A caller that has left must not cost them their state.
         handled.or_else(|error| if error.is::<MessagingErr<A::Reply>>() { Ok(()) } else { Err(error) })?;
         self.watcher.slot.finish_message();
         Ok(())

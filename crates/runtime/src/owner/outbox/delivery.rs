@@ -188,7 +188,7 @@ async fn deliver_alone(session: &Session, pair: &Pair, tell: Tell, permit: Permi
             CommandReply::Done { .. } | CommandReply::Duplicate => return true,
             CommandReply::Rejected(_) => {
                 tracing::debug!(to = %pair.to, "a tell was rejected");
-                // An owner of protocol 2 does not record a rejection, so the next owner here must not repeat the tell.
+                // The next owner here must not repeat the tell.
                 return !is_in_outbox(session, number)
                     || session.submitter.upkeep(&Item::EffectsDone(vec![number])).await;
             }
@@ -205,7 +205,7 @@ async fn deliver_alone(session: &Session, pair: &Pair, tell: Tell, permit: Permi
             }
             tokio::time::sleep(refused.pause).await;
         } else {
-            if matches!(reply, CommandReply::Unavailable(Unavailable::Overloaded { .. })) {
+            if must_make_way(&reply) {
                 // Other effects of its root may have to go first, to make room.
                 drop((window.take(), turn.take()));
                 outbox.lanes.block(pair, tell.chain);
@@ -219,6 +219,12 @@ async fn deliver_alone(session: &Session, pair: &Pair, tell: Tell, permit: Permi
             backoff = (backoff * 2).min(BACKOFF_MAX);
         }
     }
+}
+
+/// True if the receiver refuses the tell for a while, in which the tells of other pairs may succeed.
+fn must_make_way(reply: &CommandReply) -> bool {
+    use Unavailable::{Held, Overloaded, SettingDiffers};
+    matches!(reply, CommandReply::Unavailable(Overloaded { .. } | Held | SettingDiffers { .. }))
 }
 
 /// True for a refusal that does not depend on the command.

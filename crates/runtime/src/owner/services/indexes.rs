@@ -53,7 +53,7 @@ impl<E: Entity> IndexReader<'_, E> {
 
 #[doc(hidden)]
 impl OwnedShard {
-    /// Declares the indexes of a scope, and does the first step of their build. Every member must have protocol 3.
+    /// Declares the indexes of a scope, and does the first step of their build.
     ///
     /// # Errors
     /// The shard is held or being restored, or the owner was lost.
@@ -170,7 +170,7 @@ impl OwnedShard {
             return Err(Unavailable::Restoring { shard: self.id() });
         }
         if self.0.machine.hold().is_set() {
-            return Err(Unavailable::held());
+            return Err(Unavailable::Held);
         }
         let is_applied = self.0.submitter.upkeep(&Item::Index(step)).await;
         is_applied.then_some(()).ok_or(Unavailable::OutcomeUnknown { shard: self.id() })

@@ -103,9 +103,9 @@ mod tests {
         assert_eq!(state.answers.first_expiry_ms, 30);
         state.load().unwrap();
         assert_eq!(state.answers.first_expiry_ms, 30);
-        assert!(!state.has_expired_answers(30).unwrap());
+        assert!(!state.answers.has_expired(&state.overlay, 30).unwrap());
         keep(&mut state, 5);
-        assert!(state.has_expired_answers(6).unwrap(), "an owner's clock was behind");
+        assert!(state.answers.has_expired(&state.overlay, 6).unwrap(), "an owner's clock was behind");
         state.answers.forget(&mut state.overlay, 50, 10).unwrap();
         assert!(state.overlay.scan(b"i", b"y", 10).unwrap().is_empty());
     }

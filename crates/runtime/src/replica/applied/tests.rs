@@ -50,7 +50,7 @@ fn answers_are_forgotten_a_bounded_number_at_a_time_and_none_before_its_time() {
     };
     let mut forget = |before_ms, limit| {
         state.apply(Item::ForgetKeys { before_ms, limit }).expect("applies");
-        (left(&state), state.has_expired_answers(before_ms).expect("readable"))
+        (left(&state), state.answers.has_expired(&state.overlay, before_ms).expect("readable"))
     };
     assert_eq!(forget(100, 4), ((10, 10), false), "at its time it is still kept");
     assert_eq!(forget(107, 4), ((6, 6), true), "four and no more");
@@ -327,7 +327,7 @@ fn timers_follow(steps: Vec<TimerStep>) {
                 }
             }
             TimerStep::Refresh => {
-                state.refresh_next_timer().expect("readable");
+                state.timers.find_next(&state.overlay).expect("readable");
                 let first = model.keys().next().copied();
                 assert_eq!(state.timers.next_at_ms(), first.map(|(at_ms, _)| at_ms));
                 assert_eq!(state.timers.next(), first, "what has fired is not looked through again");

@@ -444,15 +444,6 @@ mod tests {
         assert_eq!(left, model, "what was deleted must not come back");
     }
 
-    #[test]
-    #[expect(deprecated, reason = "it is the subject")]
-    fn begin_flush_returns_copies_as_it_was_released() {
-        let mut overlay = Overlay::at(Arc::new(MemoryStorage::new()), GroupId(1), 0);
-        overlay.local().put(b"a", b"1");
-        overlay.local().delete(b"b");
-        assert_eq!(overlay.begin_flush(), [(overlay.full(b"a"), Some("1".into())), (overlay.full(b"b"), None)]);
-    }
-
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
         #[test]

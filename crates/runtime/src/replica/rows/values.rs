@@ -1,7 +1,7 @@
 //! Encodes and decodes the values of rows.
 //!
 //! A *wrong row* is one that the store has read as it was written, but that makes no sense. It bars one replica, while
-//! other damage stops the node. [`Error`] is released and gets no variant, so only this file knows the form of that reason.
+//! other damage stops the node.
 
 use quorate_entity::wire::{self, Buffer};
 use quorate_storage::Error;
@@ -28,15 +28,15 @@ pub fn decode_borrowed<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Err
 }
 
 pub fn wrong_row(detail: impl Display) -> Error {
-    Error::Corrupt { place: PLACE.into(), detail: detail.to_string() }
+    Error::WrongRow { place: PLACE.into(), detail: detail.to_string() }
 }
 
 pub fn wrong_row_at(key: &[u8], detail: &str) -> Error {
-    Error::Corrupt { place: format!("row {} of {PLACE}", key.escape_ascii()), detail: detail.to_owned() }
+    Error::WrongRow { place: format!("row {} of {PLACE}", key.escape_ascii()), detail: detail.to_owned() }
 }
 
 pub fn is_wrong_row(error: &Error) -> bool {
-    matches!(error, Error::Corrupt { place, .. } if place.ends_with(PLACE))
+    matches!(error, Error::WrongRow { .. })
 }
 
 #[cfg(test)]
@@ -46,7 +46,9 @@ mod tests {
     #[test]
     fn wrong_rows_are_told_from_other_damage() {
         assert!(is_wrong_row(&decode::<String>(&[9]).unwrap_err()));
-        assert!(is_wrong_row(&wrong_row_at(b"e", "it is incomplete")));
-        assert!(!is_wrong_row(&Error::Corrupt { place: "log entry 7 of group 1".into(), detail: PLACE.into() }));
+        let wrong = wrong_row_at(b"e", "it is incomplete");
+        assert!(is_wrong_row(&wrong));
+        assert_eq!(wrong.to_string(), "row e of applied state is corrupt: it is incomplete", "replicas hash this text");
+        assert!(!is_wrong_row(&Error::Corrupt { place: PLACE.into(), detail: PLACE.into() }));
     }
 }

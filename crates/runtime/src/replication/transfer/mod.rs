@@ -66,7 +66,7 @@ pub(super) enum Reply {
     Ended(VoteOf<Types>),
     /// The transfer cannot continue, with the reason.
     Refused(String),
-    /// The receiver's node takes another shard first. Since protocol 6.
+    /// The receiver's node takes another shard first.
     NotYet,
 }
 

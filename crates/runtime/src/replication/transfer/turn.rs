@@ -18,8 +18,6 @@ use tokio::{sync::Mutex, time::Instant};
 
 /// A transfer loses its turn and its rows to a waiting shard if its sender is silent for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
-/// The first protocol whose senders read [`Reply::NotYet`].
-const NOT_YET_SINCE: u16 = 6;
 const NOT_YET: &str = "this node receives another shard first";
 
 /// Answers the requests of all transfers to one node.
@@ -53,12 +51,11 @@ impl Default for Turn {
 }
 
 impl Turn {
-    /// `protocol` is that of the sender. `shards` lists all replicas of this node.
+    /// `shards` lists all replicas of this node.
     pub async fn answer<S: Shard>(
         &self,
         group: &Group,
         body: Bytes,
-        protocol: u16,
         shards: impl FnOnce() -> Vec<Arc<S>>,
     ) -> Result<Bytes, String> {
         let request: Request = decode(&body).map_err(|e| e.to_string())?;
@@ -81,10 +78,6 @@ impl Turn {
             Reply::Ended(_) => *group.offered_snapshot_at.lock() = None,
             Reply::Refused(_) => {}
             _ => *group.offered_snapshot_at.lock() = Some(Instant::now()),
-        }
-        // An older sender pins its state after any reply to its first request, but not after an error.
-        if reply == Reply::NotYet && protocol < NOT_YET_SINCE {
-            return Err(NOT_YET.into());
         }
         encode(&reply).map(Bytes::from).map_err(|e| e.to_string())
     }

@@ -8,18 +8,15 @@
 //! | any other 400 `invalid_request_error`, unless it is about our parameters or our key | declined, and logged |
 //! | any other | our request or our key is wrong: an operator must act |
 
-use super::StripeGateway;
-use crate::{
-    compat::localstripe,
-    gateway::{
-        Call, Error, Options,
-        connection::Connection,
-        http::{
-            answer::{is_own_fault, is_temporary, reason, word},
-            call::Form,
-        },
-        messages::GatewayResponse,
+use super::{StripeGateway, localstripe};
+use crate::gateway::{
+    Call, Error, Options,
+    connection::Connection,
+    http::{
+        answer::{is_own_fault, is_temporary, reason, word},
+        call::Form,
     },
+    messages::GatewayResponse,
 };
 use hyper::{Method, StatusCode};
 use quorate_client::outbound::Trust;

@@ -1,10 +1,10 @@
 //! Reads Stripe's lists, page by page.
 
-use super::api::{Api, id_of};
-use crate::{
-    compat::localstripe,
-    gateway::{Error, http::call::escaped},
+use super::{
+    api::{Api, id_of},
+    localstripe,
 };
+use crate::gateway::{Error, http::call::escaped};
 use serde_json::Value;
 use std::time::Duration;
 

@@ -17,6 +17,7 @@ mod api;
 pub(crate) mod event;
 pub(crate) mod intent;
 pub(crate) mod list;
+mod localstripe;
 pub(crate) mod reconcile;
 pub(crate) mod records;
 mod refund;
@@ -45,7 +46,7 @@ pub(super) const BASE_URL: &str = "https://api.stripe.com";
 /// The name of the shop's id in the metadata of an intent.
 const SHOP: &str = "quorate_shop";
 
-/// The client for one Stripe account. Pass it to [`crate::register_with`].
+/// The client for one Stripe account. Pass it to [`crate::register`].
 pub struct StripeGateway {
     api: Api,
     key_lifetime: Duration,

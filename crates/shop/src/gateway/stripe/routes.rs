@@ -26,7 +26,6 @@ use quorate_http::{
     routes,
 };
 use quorate_runtime::{
-    __private::Feature,
     cluster::{AskOptions, Cluster, Consistency, Listing, Receipt, Unavailable},
     config::Secret,
 };
@@ -170,9 +169,7 @@ async fn dispute_report(
     object: &Value,
 ) -> Result<Report, Problem> {
     let history = History::read(cluster, payment_id, Consistency::Linearizable).await?;
-    if cluster.supports(Feature::Accounts)
-        && let Some(report) = records::inquiry_report(object, &history)
-    {
+    if let Some(report) = records::inquiry_report(object, &history) {
         return Ok(report);
     }
     let payment = history.state();

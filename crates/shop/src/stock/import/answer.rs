@@ -11,19 +11,6 @@ use utoipa::ToSchema;
 const LISTED_MAX: usize = 1000;
 
 /// The result of an import.
-// Programs build `ImportedStock`, so it gets no new field. Generated clients know the response by that name.
-#[derive(Debug, Serialize, ToSchema)]
-#[schema(as = ImportedStock)]
-pub struct Report {
-    #[serde(flatten)]
-    #[schema(inline)]
-    pub stock: ImportedStock,
-    /// The headers of a table, which the parameters `column.sku` and so on can name. Absent for JSON.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub headers: Vec<String>,
-}
-
-/// The result of an import.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, ToSchema)]
 pub struct ImportedStock {
     /// Number of SKUs that were created, changed, or already as the file says.
@@ -48,6 +35,9 @@ pub struct ImportedStock {
     pub unshipped: ImportedRows,
     /// Rows that were imported and deserve a look.
     pub warnings: NotedRows,
+    /// The headers of a table, which the parameters `column.sku` and so on can name. Absent for JSON.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub headers: Vec<String>,
 }
 
 /// A SKU that an import has refused.

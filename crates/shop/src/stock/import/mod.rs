@@ -30,7 +30,6 @@ use super::{
     sku,
 };
 use crate::openapi::{ImportParams, KeyHeader, ProblemResponse};
-use answer::Report;
 use axum::{
     extract::State,
     http::Uri,
@@ -73,7 +72,7 @@ pub fn routes() -> Routes {
     params(KeyHeader, ImportParams, NamedColumns),
     request_body = json::Body,
     responses(
-        (status = 200, description = "What was imported", body = Report),
+        (status = 200, description = "What was imported", body = ImportedStock),
         (status = 409, response = ProblemResponse),
     )
 )]
@@ -96,9 +95,8 @@ pub async fn import(
         reading.await.map_err(|_| Problem::new(Code::Internal, "the file could not be read"))??;
     skip_totals(&api.cluster, &mut plan).await?;
     let options = (!dry_run).then(|| conditions.ask_options(&identity, &api.options));
-    let headers = std::mem::take(&mut plan.headers);
     let (answer, replayed) = apply(&api.cluster, plan, options).await?;
-    let mut response = axum::Json(Report { stock: ImportedStock { dry_run, ..answer }, headers }).into_response();
+    let mut response = axum::Json(ImportedStock { dry_run, ..answer }).into_response();
     if replayed {
         reply::mark_replayed(&mut response);
     }
@@ -168,10 +166,12 @@ async fn set(
     loop {
         match set_once(cluster, row, options.clone()).await {
             Err(AskError::Unavailable(
-                ref why @ (Unavailable::NoQuorum { .. }
+                Unavailable::NoQuorum { .. }
                 | Unavailable::OutcomeUnknown { .. }
-                | Unavailable::Overloaded { .. }),
-            )) if attempt < retries && !why.is_held() => attempt += 1,
+                | Unavailable::Overloaded { .. }
+                | Unavailable::TooOld { .. }
+                | Unavailable::SettingDiffers { .. },
+            )) if attempt < retries => attempt += 1,
             result => return result,
         }
         tokio::time::sleep(RETRY_PAUSE * attempt).await;

@@ -20,8 +20,6 @@ pub struct Plan {
     pub totals: Vec<Row>,
     /// What is known before the stocks answer.
     pub answer: ImportedStock,
-    /// The headers of a table.
-    pub headers: Vec<String>,
 }
 
 #[derive(Debug)]

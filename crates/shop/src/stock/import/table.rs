@@ -33,7 +33,10 @@ pub fn read(file: &Decoded<'_>, named: &NamedColumns) -> Result<Plan, Problem> {
     let table = table.ok_or_else(|| unknown::no_header(&file.text, named))?;
     let headers = unknown::headers(&table.header);
     match read_rows(table, named, file.is_guessed) {
-        Ok(plan) => Ok(Plan { headers, ..plan }),
+        Ok(mut plan) => {
+            plan.answer.headers = headers;
+            Ok(plan)
+        }
         Err(problem) => Err(problem.with("headers", headers.into())),
     }
 }

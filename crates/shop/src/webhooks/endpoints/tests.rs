@@ -134,3 +134,27 @@ fn a_test_event_goes_to_the_queue_of_an_enabled_endpoint() {
     told.one(3, What::Update(Changes { enabled: Some(false), ..Changes::default() })).expect("changed");
     assert_eq!(send(&told.state, None), Err(Rejection::Disabled));
 }
+
+#[test]
+fn endpoint_is_guarded_from_its_first_guarded_command_until_it_is_deleted() {
+    let mut told = Told::default();
+    told.one(1, create("http://x/")).expect("made");
+    assert!(told.state.guarded.is_empty());
+    let changes = |url: &str| Changes { url: Some(url.into()), ..Changes::default() };
+    assert_eq!(told.one(2, What::UpdateGuarded(changes("http://y/"))).expect("changed").version, 2);
+    told.one(3, What::Update(changes("http://z/"))).expect("changed");
+    assert!(told.state.guarded.contains("we_1"));
+    assert_eq!(told.at(4, "we_1", None, What::Delete), Ok(Reply::Deleted));
+    assert_eq!(told.state, State::default());
+}
+
+/// These bytes are stored, so they never change.
+#[test]
+fn guarded_forms_keep_their_bytes_and_a_state_without_them_has_those_of_format_6() {
+    let (mut state, event) = (State::default(), Event::Guarded { id: "we_1".into() });
+    assert_eq!(Codec::Bincode.encode("state", &state), Codec::Bincode.encode("state", &state.endpoints));
+    Endpoints::evolve(&mut state, &event);
+    assert_eq!(Codec::Bincode.decode("event", b"\x04\x04we_1"), Ok(event));
+    assert_eq!(Codec::Bincode.decode("state", b"\x00\x01\x06\x91\xa4we_1"), Ok(state));
+    assert_eq!(Codec::Bincode.decode("command", b"\x06\0\0\0\0"), Ok(What::UpdateGuarded(Changes::default())));
+}

@@ -29,29 +29,43 @@ fn key(number: usize) -> Vec<u8> {
 }
 
 impl Lab {
-    fn new(format: u16) -> Self {
-        Self::open(tempfile::tempdir().unwrap(), format, BTreeMap::new())
+    fn new() -> Self {
+        Self::open(tempfile::tempdir().unwrap(), BTreeMap::new())
     }
 
-    fn open(dir: tempfile::TempDir, format: u16, model: BTreeMap<Vec<u8>, Bytes>) -> Self {
-        let (db, store) = try_open_with(dir.path(), PIECE_BYTES);
-        let store = store.unwrap();
+    fn open(dir: tempfile::TempDir, model: BTreeMap<Vec<u8>, Bytes>) -> Self {
+        let store = try_open_with(dir.path(), PIECE_BYTES).unwrap();
         store.delete_unnamed().unwrap();
-        store.allow_format(format);
         let faults = Faults::armed();
         let space =
             DiskSpace::in_memory(&Options { reserve_bytes: ByteSize::kib(16), ..Options::default() }, faults.clone());
         let (requests, rewrites) = crossbeam_channel::unbounded();
-        let scheduler = Scheduler::new(Work { space, rewrites, ..work(dir.path(), &db, &store) });
+        let scheduler = Scheduler::new(Work { space, rewrites, ..work(&store) });
         let random = StdRng::seed_from_u64(store.epoch());
         Self { scheduler, store, requests, faults, model, random, disk_bytes: 1 << 40, peak_bytes: 0, dir }
     }
 
-    fn reopen(self, format: u16) -> Self {
+    fn reopen(self) -> Self {
         let Self { scheduler, store, dir, model, .. } = self;
-        scheduler.work.db.flush().unwrap();
+        store.db().sync().unwrap();
         drop((scheduler, store));
-        Self::open(dir, format, model)
+        Self::open(dir, model)
+    }
+
+    /// Stores the list as format 5 did, without the extents of its runs, and opens the store again. No run may be cut.
+    fn reopen_as_format_5(self) -> Self {
+        let mut list = [[0; 4].as_slice(), &[0xff; 8]].concat();
+        for run in self.list().iter().flat_map(|tier| tier.runs()) {
+            list.extend(run.entry.id.to_le_bytes());
+            list.extend(run.entry.root.encode());
+            list.extend(run.entry.plain_bytes.to_le_bytes());
+        }
+        let list = manifest::seal(list);
+        let mut root = *self.store.0.root.lock();
+        let old = self.store.tree().insert(list_key(*b"k0"), list.as_slice()).unwrap();
+        root.replace(*b"k0", old.as_deref(), Some(&list));
+        self.store.tree().insert(manifest::ROOT, root.encode()).unwrap();
+        self.reopen()
     }
 
     fn apply(&mut self, changes: Vec<StateChange>) {
@@ -130,7 +144,7 @@ impl Lab {
 
 #[test]
 fn overwritten_data_takes_at_most_half_as_much_again() {
-    let mut lab = Lab::new(6);
+    let mut lab = Lab::new();
     lab.fill(1000);
     let live_bytes = lab.used_bytes();
     for _ in 0..40 {
@@ -144,7 +158,7 @@ fn overwritten_data_takes_at_most_half_as_much_again() {
 
 #[test]
 fn store_reopens_after_each_step_of_a_merge_and_no_deleted_pair_returns() {
-    let mut lab = Lab::new(6);
+    let mut lab = Lab::new();
     lab.fill(200);
     lab.delete((0..200).filter(|number| number % 3 > 0));
     lab.put((0..200).step_by(5));
@@ -153,7 +167,7 @@ fn store_reopens_after_each_step_of_a_merge_and_no_deleted_pair_returns() {
     while lab.list().len() > 1 {
         drop(lab.begin(None));
         assert!(lab.step() && lab.step());
-        lab = lab.reopen(6);
+        lab = lab.reopen();
         lab.check();
         steps += 1;
     }
@@ -163,7 +177,7 @@ fn store_reopens_after_each_step_of_a_merge_and_no_deleted_pair_returns() {
 #[test]
 fn disk_that_fills_at_any_step_of_a_merge_loses_nothing_and_the_merge_ends_later() {
     for steps in 1..6 {
-        let mut lab = Lab::new(6);
+        let mut lab = Lab::new();
         lab.fill(200);
         lab.delete((0..200).step_by(3));
         let purged = lab.begin(None);
@@ -181,7 +195,7 @@ fn disk_that_fills_at_any_step_of_a_merge_loses_nothing_and_the_merge_ends_later
 
 #[test]
 fn purge_needs_room_for_a_few_pieces_and_keeps_the_files_without_changes() {
-    let mut lab = Lab::new(6);
+    let mut lab = Lab::new();
     lab.fill(2000);
     let (before, live_bytes) = (named(&lab.store), lab.used_bytes());
     lab.disk_bytes = live_bytes + LIST_BYTES + live_bytes / 8;
@@ -195,11 +209,11 @@ fn purge_needs_room_for_a_few_pieces_and_keeps_the_files_without_changes() {
 
 #[test]
 fn deletions_alone_start_a_merge() {
-    let mut lab = Lab::new(6);
+    let mut lab = Lab::new();
     lab.fill(1000);
     let full_bytes = lab.used_bytes();
     lab.delete((0..1000).filter(|number| number % 10 > 0));
-    lab = lab.reopen(6);
+    lab = lab.reopen();
     lab.settle();
     lab.check();
     assert!(lab.used_bytes() < full_bytes / 8, "{} of {full_bytes} bytes are left", lab.used_bytes());
@@ -207,7 +221,7 @@ fn deletions_alone_start_a_merge() {
 
 #[test]
 fn gap_that_a_scan_has_passed_is_cut_out_without_a_merge() {
-    let mut lab = Lab::new(6);
+    let mut lab = Lab::new();
     lab.fill(3000);
     lab.delete(100..400);
     lab.put([350]);
@@ -217,14 +231,14 @@ fn gap_that_a_scan_has_passed_is_cut_out_without_a_merge() {
     assert_eq!(deletions_passed(&lab.store, b"k0"), 49);
     assert!(named(&lab.store).is_subset(&before) && named(&lab.store).len() < before.len() - 2);
     lab.put([200]);
-    lab.reopen(6).check();
+    lab.reopen().check();
 }
 
 #[test]
 fn gap_of_small_rows_is_cut_out_before_any_scan() {
     const ROWS: usize = 6000;
     let row = |number: usize| format!("k0-{number:06}").into_bytes();
-    let mut lab = Lab::new(6);
+    let mut lab = Lab::new();
     lab.apply((0..ROWS).map(|number| (row(number), Some(Bytes::new()))).collect());
     // Beside these values, the estimates of garbage hardly ever meet a row.
     lab.fill(20_000);
@@ -234,12 +248,12 @@ fn gap_of_small_rows_is_cut_out_before_any_scan() {
         let passed = deletions_passed(&lab.store, b"k0-");
         assert!(passed < 2500, "a scan would pass {passed} deletions");
     }
-    lab.reopen(6).check();
+    lab.reopen().check();
 }
 
 #[test]
 fn small_tiers_are_merged_during_a_large_merge() {
-    let mut lab = Lab::new(6);
+    let mut lab = Lab::new();
     lab.fill(1000);
     lab.put((0..1000).step_by(9));
     let purged = lab.begin(None);
@@ -257,7 +271,7 @@ fn small_tiers_are_merged_during_a_large_merge() {
 #[test]
 fn only_writes_that_outrun_the_merges_of_garbage_are_told_to_wait() {
     for (values_per_step, expects_wait) in [(1, false), (40, true)] {
-        let mut lab = Lab::new(6);
+        let mut lab = Lab::new();
         lab.fill(1000);
         let live_bytes = lab.used_bytes();
         let mut has_waited = false;
@@ -284,7 +298,7 @@ fn only_writes_that_outrun_the_merges_of_garbage_are_told_to_wait() {
 
 #[test]
 fn writes_wait_while_very_many_tiers_are_due() {
-    let mut lab = Lab::new(6);
+    let mut lab = Lab::new();
     (0..policy::BEHIND_TIERS).for_each(|number| lab.put([number]));
     assert!(lab.step() && lab.scheduler.is_behind);
     lab.settle();
@@ -293,7 +307,7 @@ fn writes_wait_while_very_many_tiers_are_due() {
 
 #[test]
 fn large_writes_in_key_order_are_not_written_again_and_the_old_range_goes_on_a_full_disk() {
-    let mut lab = Lab::new(6);
+    let mut lab = Lab::new();
     lab.fill(100);
     let mut written = BTreeSet::new();
     for first in (100..900).step_by(20) {
@@ -307,12 +321,12 @@ fn large_writes_in_key_order_are_not_written_again_and_the_old_range_goes_on_a_f
     assert_eq!(named(&lab.store), written);
     lab.request(Some(key(410)..key(555))).unwrap();
     lab.model.retain(|kept, _| *kept >= key(100) && !(key(410)..key(555)).contains(kept));
-    lab.reopen(6).check();
+    lab.reopen().check();
 }
 
 #[test]
 fn pin_holds_back_large_merges_and_gives_way_when_the_disk_gets_short() {
-    let mut lab = Lab::new(6);
+    let mut lab = Lab::new();
     lab.fill(1000);
     let live_bytes = lab.used_bytes();
     let pin = lab.store.pin(K0);
@@ -333,7 +347,7 @@ fn pin_holds_back_large_merges_and_gives_way_when_the_disk_gets_short() {
 
 #[test]
 fn merge_in_progress_waits_for_a_new_pin() {
-    let mut lab = Lab::new(6);
+    let mut lab = Lab::new();
     lab.fill(500);
     let live_bytes = lab.used_bytes();
     lab.put((0..500).step_by(2));
@@ -355,25 +369,25 @@ fn merge_in_progress_waits_for_a_new_pin() {
 
 #[test]
 fn full_disk_of_format_5_recovers_if_its_oldest_file_is_overwritten() {
-    let mut lab = Lab::new(5);
+    let mut lab = Lab::new();
     lab.put(0..1000);
     let live_bytes = lab.used_bytes();
     lab.put(5..1000);
-    lab = lab.reopen(5);
+    lab = lab.reopen_as_format_5();
     lab.disk_bytes = lab.used_bytes() + (64 << 10);
     lab.settle();
     assert!(lab.used_bytes() < live_bytes + live_bytes / 16);
     assert_eq!(lab.scheduler.work.space.missing_room_bytes(), 0);
-    lab.reopen(5).check();
+    lab.reopen().check();
 }
 
 #[test]
 fn full_disk_of_format_5_names_the_room_that_it_needs_once() {
-    let mut lab = Lab::new(5);
+    let mut lab = Lab::new();
     lab.put(0..1000);
     let live_bytes = lab.used_bytes();
     lab.put((0..1000).step_by(2));
-    lab = lab.reopen(6);
+    lab = lab.reopen_as_format_5();
     lab.disk_bytes = lab.used_bytes();
     lab.settle();
     let missing_bytes = lab.scheduler.work.space.missing_room_bytes();
@@ -389,12 +403,14 @@ fn full_disk_of_format_5_names_the_room_that_it_needs_once() {
 fn random_writes_cuts_and_purges_read_back_between_any_two_steps() {
     for seed in 0..3 {
         let mut random = StdRng::seed_from_u64(seed);
-        let mut lab = Lab::new(5);
-        for round in 0..80 {
+        let mut lab = Lab::new();
+        (0..3).for_each(|first| lab.put((first..600).step_by(5)));
+        lab = lab.reopen_as_format_5();
+        for _ in 0..80 {
             let start = random.random_range(0..600);
             let range = start..start + random.random_range(1..300);
             match random.random_range(0..12) {
-                0 => lab = lab.reopen(if round < 10 { 5 } else { 6 }),
+                0 => lab = lab.reopen(),
                 1 => drop(lab.begin(None)),
                 2 => {
                     let deleted = lab.begin(Some(key(range.start)..key(range.end)));
@@ -416,10 +432,41 @@ fn random_writes_cuts_and_purges_read_back_between_any_two_steps() {
 
 #[test]
 fn scrub_continues_at_the_place_that_the_clock_gives() {
-    let mut lab = Lab::new(6);
+    let mut lab = Lab::new();
     (0..3).for_each(|number| lab.put([number]));
     let damaged = lab.dir.path().join("runs/3.run");
     fs::write(&damaged, vec![0; fs::read(&damaged).unwrap().len()]).unwrap();
     let finds = |steps| scrub::Scrub::after(steps, &lab.store).step(&lab.store).is_err();
     assert_eq!([0, 1, 2, 3, 5].map(finds), [false, false, true, false, true]);
+}
+
+#[test]
+fn cut_at_a_purged_key_does_not_bring_that_key_back_into_the_list() {
+    let mut lab = Lab::new();
+    lab.fill(400);
+    lab.delete([2]);
+    lab.request(None).unwrap();
+    lab.delete(3..400);
+    // A scan has noted this key before the purge.
+    assert!(lab.scheduler.work.cut_gap(*b"k0", &key(2)).unwrap());
+    assert!(!encode(&lab.list()).windows(key(2).len()).any(|bytes| bytes == key(2)));
+    lab.reopen().check();
+}
+
+#[test]
+fn lists_stay_usable_if_their_copy_is_refused() {
+    let mut lab = Lab::new();
+    lab.fill(20);
+    let huge = ByteSize::pib(1);
+    let options = Options { reserve_bytes: huge, segment_bytes: huge, ..Options::default() };
+    let full = DiskSpace::open(lab.dir.path(), &options, Faults::none()).unwrap();
+    assert!(lab.store.db().rewrite(&full).unwrap_err().to_string().contains("no room"));
+
+    let obstacle = lab.dir.path().join("sled.new");
+    fs::write(&obstacle, "").unwrap();
+    assert!(matches!(lab.request(None), Err(Error::Refused { .. })));
+    lab.put(20..30);
+    fs::remove_file(obstacle).unwrap();
+    lab.request(None).unwrap();
+    lab.reopen().check();
 }

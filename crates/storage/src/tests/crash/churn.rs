@@ -6,7 +6,7 @@ pub const GROUP: GroupId = GroupId(0x0900);
 const PAIRS_PER_WRITE: u8 = 16;
 /// A write deletes the pairs of the one that is this much older.
 const WRITES_KEPT: u64 = 8;
-/// The first writes have the format of a new directory.
+/// The first writes have the oldest format that this build writes.
 const WRITES_BEFORE_UPGRADE: u64 = 6;
 
 fn key(kind: u8, rest: &[u8]) -> Vec<u8> {

@@ -80,7 +80,7 @@ struct DeletedRun {
     deleted: bool,
 }
 
-/// RELEASED-IS-FOREVER: a program may have taken the name of the entity type.
+/// A program may have its own entity type `run`.
 fn require_runs(api: &Api) -> Result<(), Problem> {
     if !api.cluster.has_entity::<Run>() {
         let detail = "this program has no workflows and actors; they need the entity type `run`, and it has its own";

@@ -57,9 +57,9 @@ pub enum Request {
     Counts,
     /// Wake the runs that are due.
     Settle,
-    /// Answers the lease requests that wait for this kind. From protocol 5 on.
+    /// Answers the lease requests that wait for this kind.
     EndWaits(String),
-    /// The run with this id is being created. From protocol 5 on.
+    /// The run with this id is being created.
     Announce(String),
 }
 

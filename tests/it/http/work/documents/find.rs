@@ -3,7 +3,7 @@
 use super::*;
 use axum::body::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use quorate::work::{
+use quorate_work::{
     documents::{Command, Document},
     json::JsonText,
 };

@@ -133,7 +133,7 @@ async fn deleted_actor_leaves_no_state_and_no_number_comes_twice() {
     assert_eq!(reply(&shop, 2).await.is(200).body["result"], 2);
 
     hand.advance(24 * HOUR);
-    quorate::work::settle_runs(&shop.cluster, Duration::from_secs(20)).await.expect("all that is due is woken");
+    quorate_work::settle_runs(&shop.cluster, Duration::from_secs(20)).await.expect("all that is due is woken");
     assert_eq!(call(&shop, json!([])).await, 3);
     let mut run = take(&shop, "cart").await;
     shop.send("DELETE", CART).await_answer().await.is(200);

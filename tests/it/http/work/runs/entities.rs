@@ -3,8 +3,9 @@
 use super::*;
 use quorate::{
     testing::World,
-    work::runs::{Run, signal_workflow, start_workflow, tell_actor},
+    work::runs::{signal_workflow, start_workflow, tell_actor},
 };
+use quorate_work::runs::Run;
 
 /// Starts the workflow of the order in its command, signals it, and tells a cart.
 struct Checkout;
@@ -49,7 +50,7 @@ impl Entity for OwnRun {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn program_keeps_its_own_entity_type_run() {
-    let shop = Shop::start_on(quorate::work::register(Cluster::in_memory(1)).entity::<OwnRun>(), 1).await;
+    let shop = Shop::start_on(Cluster::in_memory(1).app(quorate::work::Work::new()).entity::<OwnRun>(), 1).await;
     shop.cluster.entity::<OwnRun>("w:flow:1").ask(7_u64).await.expect("accepted");
     assert_eq!(put(&shop, FLOW, json!({})).await.is(404).text("code"), "route-not-found");
     enqueue(&shop, json!({"queue": "mail", "payload": 1})).await;

@@ -20,6 +20,7 @@ from ...values.spans import span_text
 from ...workflows.steps import RunningStep, Step, running_step
 from .. import functions
 from ..leased import Leased
+from ..tracebacks import describe
 from .commits import shortened
 
 log = logging.getLogger("quorate.worker")
@@ -57,7 +58,7 @@ async def attempt(step: Step, current: RunningStep, kind: str, threads: futures.
     except Exception as error:
         if step.is_internal and isinstance(error, Retry):
             return _failed(step, str(error), error.after)
-        text = functions.describe(error)
+        text = describe(error)
         log.warning("%s of %s failed in attempt %s: %s", current.name, current.run_id, current.attempt, text)
         return _failed(step, text, _pause(step, error, current.attempt))
     # The limit applies later, to the encoded result.

@@ -6,9 +6,10 @@ import asyncio
 import time
 from typing import Any
 
-from ...errors import InvalidRequestError, NotAllowedError, UnavailableError
+from ...errors import ApiError, InvalidRequestError, NotAllowedError, OutcomeUnknownError, UnavailableError
 from ...transport.batches import Batches
 from ...transport.http import Caller, decode, encode
+from ...transport.outcome import Write
 from ...transport.overload import OVERLOAD_SECONDS
 from ...transport.retries import Retries
 from ..leased import Leased
@@ -43,25 +44,27 @@ class Commits:
         """Repeats the commit while its shard is unavailable. The cluster takes each number once."""
         content = encode(commit)
         retries = commit_retries(self._caller.timeout)
-        while True:
-            try:
-                answer = await self._batches.add(kind, content)
-            except InvalidRequestError as error:
-                raise RefusedError(f"{error.detail} {error.problem.get('errors', '')}".strip()) from error
-            except NotAllowedError as error:
-                if error.code not in REFUSED:
-                    raise
-                raise RefusedError(error.detail) from error
-            if "code" not in answer:
-                return answer
-            if answer["code"] in LOST:
-                raise LeaseLostError(f"{answer['code']}: {answer.get('detail')}")
-            if answer["code"] in REFUSED:
-                raise RefusedError(answer.get("detail") or answer["code"])
-            unavailable = unavailable_error(answer)
-            if (pause := retries.pause(unavailable, time.monotonic())) is None:
-                raise unavailable
-            await asyncio.sleep(pause)
+        with Write(None) as write:
+            while True:
+                try:
+                    answer = await self._batches.add(kind, content)
+                except InvalidRequestError as error:
+                    raise RefusedError(f"{error.detail} {error.problem.get('errors', '')}".strip()) from error
+                except NotAllowedError as error:
+                    if error.code not in REFUSED:
+                        raise
+                    raise RefusedError(error.detail) from error
+                if "code" not in answer:
+                    return answer
+                if answer["code"] in LOST:
+                    raise LeaseLostError(f"{answer['code']}: {answer.get('detail')}")
+                if answer["code"] in REFUSED:
+                    raise RefusedError(answer.get("detail") or answer["code"])
+                unavailable = unavailable_error(answer)
+                write.failed(unavailable)
+                if (pause := retries.pause(unavailable, time.monotonic())) is None:
+                    raise unavailable
+                await asyncio.sleep(pause)
 
 
 class Lease:
@@ -97,8 +100,10 @@ def commit_retries(timeout: float) -> Retries:
     return Retries(deadline=now + timeout, nodes=1, overload_deadline=now + OVERLOAD_SECONDS)
 
 
-def unavailable_error(answer: Answer) -> UnavailableError:
+def unavailable_error(answer: Answer) -> ApiError:
     """The answer for one commit has no status of its own."""
+    if answer["code"] in ("outcome-unknown", "internal"):
+        return OutcomeUnknownError(504, answer)
     return UnavailableError(429 if answer["code"] == "overloaded" else 503, answer)
 
 

@@ -39,14 +39,10 @@ from .commits import Answer, Lease, RefusedError, fitting, shortened
 from .packing import Packing
 from .protocol import HAND_BACK_SECONDS
 from .records import changed_entries, then_of
-from .steps import THREADS_PER_RUN as THREADS_PER_RUN
 from .steps import Steps, was_begun
 from .wakeup import Wakeup
 
 log = logging.getLogger("quorate.worker")
-
-PARK_SECONDS = BRANCH_SECONDS = 0.0
-"""Deprecated, and without effect."""
 
 NEWS_SECONDS = 0.5
 """While a step runs beside an open wait, the worker asks this often if the wait is over."""

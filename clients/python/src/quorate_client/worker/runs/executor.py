@@ -13,8 +13,9 @@ from ...current.running import RunningTask, running
 from ...errors import QuorateError
 from ...values.envelopes import CodecError
 from ...workflows.definition import WorkflowDef
-from ..functions import Failed, Succeeded, describe
+from ..functions import Failed, Succeeded
 from ..leased import Leased
+from ..tracebacks import describe
 from .cache import RunCache
 from .commits import Commits, Lease, LeaseLostError
 from .execution import Execution

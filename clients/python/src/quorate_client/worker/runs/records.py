@@ -12,8 +12,9 @@ from ...durable.values import LARGE_BYTES_MAX, limit_of
 from ...workflows.definition import WorkflowDef
 from ...workflows.journal import entry_type
 from ...workflows.lifecycle import Ending
-from ..functions import Succeeded, checked, describe
+from ..functions import Succeeded, checked
 from ..leased import Leased
+from ..tracebacks import describe
 from .commits import shortened
 
 log = logging.getLogger("quorate.worker")

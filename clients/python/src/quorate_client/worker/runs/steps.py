@@ -17,9 +17,9 @@ from ...values.envelopes import CodecError
 from ...values.spans import time_text
 from ...workflows.operation import Operation
 from ...workflows.steps import Step
-from ..functions import describe
 from ..leased import Leased
 from ..threads import Watched
+from ..tracebacks import describe
 from .attempts import Attempted, attempt, lost, next_attempt, not_stored
 from .output import Emitter
 from .packing import PIECES

@@ -26,6 +26,7 @@ from ...transport.http import encode
 from ...values.envelopes import CodecError, ValueCodec, each, opened, opened_call, sealed, tag_of
 from .. import functions
 from ..leased import Leased
+from ..tracebacks import describe
 from .cache import RunCache
 from .commits import OPS_BYTES_MAX, OPS_MAX, Lease, RefusedError, shortened
 from .packing import sealed_op
@@ -100,7 +101,7 @@ class Turn:
                 if self._run.is_given_back:
                     raise
                 self._has_wrong_state = isinstance(error, StateError)
-                return handled, functions.describe(error)
+                return handled, describe(error)
             handled.append(one)
             ops += len(one.effects.ops)
             ops_bytes += len(encode(one.effects.ops))

@@ -1,4 +1,4 @@
-//! Carries the feed across a move to more shards. It needs format 5.
+//! Carries the feed across a move to more shards.
 //!
 //! A child gets its entities' part of each row, under the same index, and continues its parent's indexes. So a position in
 //! the parent names the same place in each child.

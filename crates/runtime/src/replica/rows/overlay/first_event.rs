@@ -24,8 +24,6 @@ use zstd::zstd_safe::{CCtx, CParameter, DCtx};
 const MARK: u8 = 0xff;
 /// Smaller rows and events stay whole. The compression of blocks leaves too little of them to pay for a second read.
 const BYTES_MIN: usize = 256;
-/// The first format of a store whose rows can be differences.
-const DIFFERENCES_FORMAT: u16 = 3;
 /// An entity with fewer events stays whole. So one that replaces its history with each change needs no check for that.
 pub const EVENTS_MIN: u64 = 2;
 /// Answers refer only to the event with this number. Otherwise an entity that often deletes its history would have to
@@ -74,9 +72,6 @@ impl Overlay {
 
     /// Replaces states and answers in the changes of a checkpoint by differences, where that saves space.
     pub(super) fn subtract_first_events(&self, checkpoint: &mut Checkpoint) {
-        if self.storage.format().is_some_and(|format| format < DIFFERENCES_FORMAT) {
-            return;
-        }
         let mut events: HashMap<EntityKey, FirstEvent> = HashMap::default();
         // The record of an entity names its first event, so records come before answers.
         for kind in [RowKind::Entity, RowKind::Answer] {

@@ -17,9 +17,8 @@ mod tests;
 mod types;
 mod validation;
 
-pub use crate::compat::RANGES;
 #[doc(hidden)]
-pub use crate::compat::rows;
+pub use crate::stored::rows;
 #[doc(hidden)]
 pub use convert::{Convert, Unpacked};
 pub use pinned::Pinned;

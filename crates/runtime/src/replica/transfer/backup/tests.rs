@@ -186,6 +186,10 @@ fn restore_of(head: &ShardHead, chunks: &[(Bytes, usize)]) -> Vec<Restore> {
     steps
 }
 
+/// The key ranges in a backup of the formats 2 to 5.
+const RANGES: [(&[u8], &[u8]); 7] =
+    [(b"d", b"e"), (b"h", b"j"), (b"n", b"p"), (b"r", b"s"), (b"t", b"u"), (b"x", b"y"), (b"e", b"f")];
+
 /// All rows except those about the log.
 fn rows(state: &AppliedState) -> Vec<(Vec<u8>, Bytes)> {
     let mut rows = Vec::new();
@@ -204,9 +208,9 @@ fn assert_same(restored: &mut AppliedState, original: &mut AppliedState) {
     assert_eq!(restored.letters, original.letters);
     assert_eq!(restored.meta.next_effect, original.meta.next_effect);
     assert_eq!(restored.meta.next_timer, original.meta.next_timer);
-    restored.refresh_next_timer().expect("readable");
-    original.refresh_next_timer().expect("readable");
-    assert_eq!(restored.next_timer_at_ms(), original.next_timer_at_ms());
+    restored.timers.find_next(&restored.overlay).expect("readable");
+    original.timers.find_next(&original.overlay).expect("readable");
+    assert_eq!(restored.timers.next_at_ms(), original.timers.next_at_ms());
     for number in 0..6 {
         let state = |state: &mut AppliedState| {
             let entity = state.entity(&purse(number)).expect("readable");

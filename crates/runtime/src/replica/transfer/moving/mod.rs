@@ -55,7 +55,7 @@ pub enum Step {
     Chunk(Chunk),
     /// The catalog has switched to the child's layout.
     Open { at_ms: u64 },
-    /// The children have the rows of the feed below this index. The first such step precedes them all. Needs format 5.
+    /// The children have the rows of the feed below this index. The first such step precedes them all.
     FeedSent { layout: u16, below: u64 },
 }
 

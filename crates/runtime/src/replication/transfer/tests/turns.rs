@@ -49,14 +49,10 @@ impl Node {
         Self { turn: Turn::default(), replicas, snapshot: Snapshot::new().await }
     }
 
-    async fn ask_as(&self, protocol: u16, replica: usize, request: Request) -> Result<Reply, String> {
-        let body = encode(&request).unwrap().into();
-        let reply = self.turn.answer(&self.replicas[replica].group, body, protocol, || self.replicas.clone()).await?;
-        Ok(decode(&reply).unwrap())
-    }
-
     async fn ask(&self, replica: usize, request: Request) -> Reply {
-        self.ask_as(6, replica, request).await.unwrap()
+        let body = encode(&request).unwrap().into();
+        let reply = self.turn.answer(&self.replicas[replica].group, body, || self.replicas.clone()).await;
+        decode(&reply.unwrap()).unwrap()
     }
 
     async fn send(&self, replica: usize, chunks: Range<usize>) {
@@ -83,7 +79,6 @@ async fn next_shard_waits_until_the_old_copy_is_deleted_and_the_catalog_does_not
     assert_eq!(node.ask(0, first(FIRST)).await, BEGINNING);
     assert_eq!(node.ask(1, first(FIRST)).await, Reply::NotYet);
     assert!(needs_snapshot(1), "the status shows a replica that waits");
-    assert!(node.ask_as(5, 1, first(FIRST)).await.is_err(), "an older sender pins its state after any reply");
     node.send(2, 0..2).await;
 
     node.send(0, 0..node.snapshot.chunks.len()).await;
@@ -91,7 +86,7 @@ async fn next_shard_waits_until_the_old_copy_is_deleted_and_the_catalog_does_not
     assert!(!needs_snapshot(0));
     assert_eq!(node.ask(1, first(FIRST)).await, Reply::NotYet);
     node.replicas[0].machine.drop_old_generation().await.unwrap();
-    assert_eq!(node.ask_as(5, 1, first(FIRST)).await, Ok(BEGINNING));
+    assert_eq!(node.ask(1, first(FIRST)).await, BEGINNING);
     assert_eq!(node.ask(0, node.snapshot.last_request(FIRST)).await, Reply::Ended(vote()), "its reply was lost");
 }
 

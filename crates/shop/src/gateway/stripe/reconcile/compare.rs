@@ -76,11 +76,8 @@ pub fn refund(history: &History, refund: &Refund) -> Option<Finding> {
 }
 
 /// Compares a payment and its order with one of the intent's disputes.
-pub fn dispute(payment: &State, order: Option<&order::State>, dispute: &Dispute) -> Option<Finding> {
-    let lacks_loss = |order: &order::State| {
-        let order = order::OrderState::of(order);
-        order.is_charged() && order.charged_back() != payment.charged_back()
-    };
+pub fn dispute(payment: &State, order: Option<&order::OrderState>, dispute: &Dispute) -> Option<Finding> {
+    let lacks_loss = |order: &order::OrderState| order.is_charged() && order.charged_back() != payment.charged_back();
     if payment.knows_dispute(dispute, true) && !(payment.has_lost_dispute() && order.is_some_and(lacks_loss)) {
         return None;
     }

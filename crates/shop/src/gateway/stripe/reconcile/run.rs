@@ -25,7 +25,6 @@ use crate::{
 use futures::{FutureExt, StreamExt, TryStreamExt, future::BoxFuture, stream};
 use quorate_entity::newest_first;
 use quorate_http::problem::{Code, Problem};
-use quorate_runtime::__private::Feature;
 use quorate_runtime::cluster::{Cluster, Consistency, Listing, Place};
 use serde_json::Value;
 use std::time::Duration;
@@ -236,9 +235,7 @@ impl Run<'_> {
                 .await;
         };
         let history = History::read(self.cluster, &id, Consistency::Linearizable).await?;
-        if self.cluster.supports(Feature::Accounts)
-            && let Some(finding) = compare::inquiry(&history, object)
-        {
+        if let Some(finding) = compare::inquiry(&history, object) {
             return self
                 .record(&history, intent, finding, &|after: &History| compare::inquiry(after, object).is_none())
                 .await;
@@ -303,7 +300,7 @@ impl Run<'_> {
         Ok(self.cluster.entity::<Payment>(id).state(Consistency::Linearizable).await?.state)
     }
 
-    async fn order(&self, id: Option<&str>) -> Result<Option<order::State>, Problem> {
+    async fn order(&self, id: Option<&str>) -> Result<Option<order::OrderState>, Problem> {
         let Some(id) = id else { return Ok(None) };
         Ok(Some(self.cluster.entity::<Order>(id).state(Consistency::Linearizable).await?.state))
     }

@@ -7,7 +7,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand
 
-from ....worker import cli
+from ....worker import cli, django_project
 from ... import discovery
 
 
@@ -24,5 +24,5 @@ class Command(BaseCommand):
         cli.add_options(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        discovery.set_up()
+        django_project.set_up()
         cli.supervise(argparse.Namespace(**options))

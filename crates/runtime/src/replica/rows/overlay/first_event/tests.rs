@@ -11,7 +11,7 @@ use crate::{
 };
 use futures::executor::block_on;
 use quorate_entity::{Context, Decision, Effect, GroupId, encode_event};
-use quorate_storage::{MemoryStorage, SledStorage, Storage, Write};
+use quorate_storage::{MemoryStorage, Storage, Write};
 use std::sync::Arc;
 
 const GROUP: GroupId = GroupId(3);
@@ -109,12 +109,14 @@ fn details_are_stored_once_and_read_whole() {
 }
 
 #[test]
-fn directory_of_format_2_gets_whole_rows() {
-    let dir = tempfile::tempdir().unwrap();
-    let storage: Arc<dyn Storage> = Arc::new(SledStorage::open(dir.path(), &Default::default()).unwrap());
-    let mut state = stored_note(&storage);
+fn whole_rows_of_format_2_are_read_and_replaced_as_they_change() {
+    let storage = in_memory();
+    let state = stored_note(&storage);
+    let whole = state.overlay.pin().scan(b"e", b"j", 100).unwrap();
+    let changes = whole.into_iter().map(|(key, row)| (state.overlay.full(&key), Some(row))).collect();
+    block_on(storage.write(Write::State(changes))).unwrap();
+    let mut state = open(&storage);
     assert_eq!(stored_copies(&storage), 3);
-    storage.raise_format(3).unwrap();
     change(&mut state, &["?"], "second", Vec::new());
     assert_eq!(text(&mut reopen(state)), details("a") + "!?");
     assert_eq!(stored_copies(&storage), 2, "the answer has not changed");
@@ -159,6 +161,6 @@ fn damaged_difference_or_event_is_corrupt() {
     for (difference, row) in cut.chain(forged.map(|(difference, row): (Bytes, Option<Bytes>)| (Some(difference), row)))
     {
         block_on(storage.write(Write::State(vec![(record.clone(), difference), (event.clone(), row)]))).unwrap();
-        assert!(matches!(state.overlay.get(&keys::entity(&note())), Err(Error::Corrupt { .. })));
+        assert!(matches!(state.overlay.get(&keys::entity(&note())), Err(Error::WrongRow { .. })));
     }
 }

@@ -1,1 +1,0 @@
-from quorate_client.tasks.enqueue import *

@@ -1,1 +1,0 @@
-from quorate_client.values.scalars import *

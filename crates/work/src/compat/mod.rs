@@ -1,3 +1,0 @@
-//! The messages of earlier protocols.
-
-pub mod queries;

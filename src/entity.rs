@@ -1,0 +1,11 @@
+//! The programming model: [`Entity`], its decisions and effects, and the encoding of its values.
+
+pub use quorate_entity::{
+    ClusterId, Codec, Condition, Context, Decision, Draft, Effect, Entity, EntityKey, InvalidId, NodeId, Place,
+    Published, Retry, Row, ShardId, Task, TaskOutcome, TimedTask, Versioned, Versions, newest_first,
+};
+
+/// Encodes and decodes values, for example in an upcaster.
+pub mod codec {
+    pub use quorate_entity::codec::{Codec, Error, decode, encode};
+}

@@ -1,2 +1,0 @@
-send_receipt.delay("ord_1")  # blocks until it is durable
-result = send_receipt.delay("ord_1").wait(timeout=120)

@@ -1,5 +1,0 @@
-enum Print {
-    Line(String),
-}
-
-impl ractor::Message for Print {}

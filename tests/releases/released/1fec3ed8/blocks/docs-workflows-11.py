@@ -1,2 +1,0 @@
-async def test_open_runs_still_fit():
-    await replay(fulfil, json.loads(Path("journals/ord_1.json").read_text()))

@@ -1,9 +1,0 @@
-from .. import framework as framework
-from ..app import Quorate as Quorate
-from _typeshed import Incomplete
-
-ENTRIES: Incomplete
-
-def set_up() -> None: ...
-def find_app() -> Quorate: ...
-def __getattr__(name: str) -> Quorate: ...

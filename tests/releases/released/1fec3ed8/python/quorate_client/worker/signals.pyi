@@ -1,4 +1,0 @@
-import functools
-
-@functools.cache
-def reset_in_forks() -> None: ...

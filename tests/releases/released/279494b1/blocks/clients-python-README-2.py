@@ -1,2 +1,0 @@
-send_receipt.delay("ord_1")  # blocks until the task is stored
-result = send_receipt.delay("ord_1").wait(timeout=120)

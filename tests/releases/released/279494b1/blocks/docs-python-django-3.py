@@ -1,1 +1,0 @@
-TASKS = {"default": {"BACKEND": "quorate_client.django.TaskBackend", "QUEUES": ["default", "mail"]}}

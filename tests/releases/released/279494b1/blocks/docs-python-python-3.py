@@ -1,3 +1,0 @@
-@app.every("0 3 * * *", timezone="Europe/Berlin")
-@app.workflow
-async def close_books(ctx: Workflow) -> None: ...

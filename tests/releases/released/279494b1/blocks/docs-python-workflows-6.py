@@ -1,1 +1,0 @@
-reply = await run.ask("approve", {"by": "ada"}, timeout=30)

@@ -1,1 +1,0 @@
-await digest.with_options(key="ada", signal=("item", item), reuse=True).start()

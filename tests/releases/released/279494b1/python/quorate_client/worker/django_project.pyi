@@ -1,6 +1,0 @@
-from _typeshed import Incomplete
-
-log: Incomplete
-ENTRIES: Incomplete
-
-def set_up() -> None: ...

@@ -1,3 +1,0 @@
-Site = tuple[tuple[str, int], ...]
-
-def line_of(site: Site) -> str: ...

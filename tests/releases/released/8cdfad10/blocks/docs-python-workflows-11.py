@@ -1,2 +1,0 @@
-if await ctx.patched("check-address"):
-    await ctx.step(check_address, order_id)

@@ -1,3 +1,0 @@
-async for item in run.output(after=cursor):      # the first cursor is None
-    print(item.value)
-    cursor = item.cursor

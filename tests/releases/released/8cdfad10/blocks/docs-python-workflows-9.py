@@ -1,2 +1,0 @@
-if ctx.should_restart:
-    ctx.restart(cursor)

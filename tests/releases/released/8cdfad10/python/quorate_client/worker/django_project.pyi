@@ -1,5 +1,0 @@
-from _typeshed import Incomplete
-
-ENTRIES: Incomplete
-
-def set_up() -> None: ...

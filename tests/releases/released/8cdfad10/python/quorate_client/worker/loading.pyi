@@ -1,3 +1,0 @@
-from ..app import Quorate as Quorate
-
-def load(name: str) -> Quorate: ...
