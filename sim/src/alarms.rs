@@ -1,13 +1,19 @@
 //! Checks that a replaced timer never fires, also at an entity that was stopped, and that the last one fires once.
+//! An alarm that is erased must not ring, and its versions must not come again.
 
-use crate::{violation, world::World};
+use crate::{
+    violation,
+    world::{World, address},
+};
 use quorate::prelude::*;
+use quorate_net::transport::PROTOCOLS;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const ID: &str = "alarm";
+const ERASED_ID: &str = "erased";
 const DELAY_MS: u64 = 2_000;
 
 /// Its state is the number of the timer that is set.
@@ -17,6 +23,7 @@ pub struct Alarm;
 pub enum Command {
     Set,
     Ring(u64),
+    Erase,
 }
 
 impl Entity for Alarm {
@@ -28,6 +35,9 @@ impl Entity for Alarm {
     type Rejection = String;
 
     fn decide(set: &Option<u64>, command: Command, context: &Context<'_>) -> Decision<Self> {
+        if matches!(command, Command::Erase) {
+            return Decision::reply(()).with(Effect::erase());
+        }
         let Command::Ring(number) = command else {
             let timer = Effect::schedule::<Self>("ring", context.now_ms + DELAY_MS, &Command::Ring(context.version));
             return Decision::accept(vec![Some(context.version)], ()).with(timer);
@@ -43,8 +53,40 @@ impl Entity for Alarm {
     }
 }
 
-/// Replaces the timer just before it comes due, or after it has come due at the stopped entity.
 pub async fn set_until(world: &World, end: Instant, seed: u64) {
+    tokio::join!(replace_until(world, end, seed), erase_until(world, end, seed));
+}
+
+/// Sets an alarm and erases it. The next one comes before or after the time of its timer.
+async fn erase_until(world: &World, end: Instant, seed: u64) {
+    let mut random = StdRng::seed_from_u64(seed ^ 0xE7A5);
+    let mut highest = 0;
+    while Instant::now() < end {
+        sleep(Duration::from_millis(random.random_range(0..2 * DELAY_MS))).await;
+        let Some(up) = world.node(random.random_range(0..world.size())) else { continue };
+        if !is_upgraded(world) {
+            continue;
+        }
+        let alarm = up.cluster.entity::<Alarm>(ERASED_ID);
+        let set = up.gone.run_until_cancelled(alarm.ask_with(Command::Set, AskOptions::default())).await;
+        if let Some(Ok(answer)) = set {
+            if answer.version <= highest {
+                violation(format!("VERSIONS-NEVER-REPEAT: the alarm gets version {} after {highest}", answer.version));
+            }
+            highest = answer.version;
+        }
+        _ = up.gone.run_until_cancelled(alarm.ask(Command::Erase)).await;
+    }
+}
+
+/// True if each member has stored that all of them speak the newest protocol.
+fn is_upgraded(world: &World) -> bool {
+    let oldest = |machine: usize| world.network.protocols_of(&address(machine)).map(|versions| *versions.start());
+    world.members().into_iter().all(|machine| oldest(machine) == Some(*PROTOCOLS.end()))
+}
+
+/// Replaces the timer just before it comes due, or after it has come due at the stopped entity.
+async fn replace_until(world: &World, end: Instant, seed: u64) {
     let mut random = StdRng::seed_from_u64(seed ^ 0xA1A2);
     while Instant::now() < end {
         let next = sleep(Duration::from_millis(DELAY_MS - random.random_range(0..20)));

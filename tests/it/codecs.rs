@@ -5,8 +5,9 @@ use quorate::{
     Builder, Cluster, Context, Decision, Effect, Entity,
     cluster::{AskError, Consistency, EntityRef, StartError, Unavailable},
     entity::Codec,
+    testing::World,
 };
-use serde::{Deserialize, Serialize, Serializer, de::DeserializeOwned};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::DeserializeOwned};
 use std::{collections::BTreeMap, fmt::Debug, marker::PhantomData, net::IpAddr, path::Path, time::Duration};
 
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -115,7 +116,19 @@ struct Plain {
     unit: (),
 }
 
+/// Tells `Some(None)` from `None`, which it leaves out.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+struct Patch {
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+    coupon: Change,
+}
+
+fn present<'de, D: Deserializer<'de>>(from: D) -> Result<Change, D::Error> {
+    Option::deserialize(from).map(Some)
+}
+
 shapes! {
+    Patch "patch" Patch { coupon: Some(None) };
     Tagged "tagged" Tagged::Moved { to: u64::MAX, by: [(7, i64::MIN)].into(), from: [127, 0, 0, 1].into() };
     Adjacent "adjacent" Adjacent::Pair(0.1, 'é');
     Untagged "untagged" Untagged::Bytes { bytes: vec![0, 127, 128, 255] };
@@ -271,6 +284,57 @@ async fn find_awkward(cluster: &Cluster) {
     };
     assert!(read("broken").await == Awkward { broken: true, large: String::new() });
     assert!(read("large").await == Awkward { broken: false, large: "7".repeat(LARGE) });
+}
+
+/// `None` leaves a value as it is, and `Some(None)` removes it.
+type Change = Option<Option<String>>;
+
+/// Puts `Some(None)` into the kind of value that its command names.
+struct Nested;
+
+impl Entity for Nested {
+    const TYPE: &'static str = "nested";
+    type State = Change;
+    type Command = (String, Change);
+    type Event = Change;
+    type Reply = Change;
+    type Rejection = String;
+
+    fn decide(_: &Change, (kind, _): (String, Change), _: &Context<'_>) -> Decision<Self> {
+        let nested_if = |wanted: &str| (kind == wanted).then_some(None);
+        Decision::accept(vec![nested_if("event")], nested_if("reply"))
+    }
+
+    fn evolve(state: &mut Change, _: &Change) {
+        *state = Some(None);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nested_option_is_refused_in_messages_and_kept_in_a_state() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let cluster = start(dir.path(), Builder::entity::<Nested>).await;
+    let mut world = World::new(1).entity::<Nested>();
+    for kind in ["command", "event", "reply"] {
+        let command = || (kind.to_owned(), (kind == "command").then_some(None));
+        for answer in [ask(&cluster.entity::<Nested>("a"), command).await, world.ask::<Nested>("a", command())] {
+            let error = answer.expect_err(kind).to_string();
+            assert!(error.contains(&format!("the {kind} has a `Some(None)`")) && error.contains("an enum"), "{error}");
+        }
+    }
+    let command = || ("state".to_owned(), None);
+    assert_eq!(ask(&cluster.entity::<Nested>("a"), command).await, Ok(None));
+    assert_eq!(world.ask::<Nested>("a", command()), Ok(None));
+    assert_eq!((world.state::<Nested>("a"), world.version::<Nested>("a")), (Some(None), 1));
+    // This command waits for the checkpoint with the first state.
+    ask(&cluster.entity::<Nested>("b"), command).await.expect("it is accepted");
+    cluster.shutdown().await;
+    drop(cluster);
+
+    let cluster = start(dir.path(), Builder::entity::<Nested>).await;
+    let found = cluster.entity::<Nested>("a").state(Consistency::Linearizable).await.expect("readable");
+    assert_eq!((found.state, found.version), (Some(None), 1));
+    cluster.shutdown().await;
 }
 
 /// A counter that produces undecodable values or invalid effects on request.

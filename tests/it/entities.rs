@@ -10,6 +10,7 @@ mod lost_placement;
 mod nodes;
 mod panics;
 mod slow_code;
+pub mod successors;
 mod upgrades;
 
 use quorate::{

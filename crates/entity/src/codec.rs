@@ -88,6 +88,15 @@ pub enum Error {
         /// The kind of value, such as `event`.
         what: &'static str,
     },
+    /// The value has a `Some` that MessagePack would read back as `None`.
+    #[error(
+        "the {what} has a `Some(None)`, `Some(())` or `Some(Value::Null)`, which MessagePack would read back as `None`; \
+         use an enum in its place, or give an entity type `const CODEC: Codec = Codec::Bincode`"
+    )]
+    Ambiguous {
+        /// The kind of value, such as `event`.
+        what: &'static str,
+    },
 }
 
 impl Error {
@@ -107,9 +116,15 @@ pub struct Versioned {
     pub bytes: Vec<u8>,
 }
 
-/// Encodes a value in the default codec, MessagePack.
+/// Encodes a value in the default codec, MessagePack. Refuses `Some(None)` and its like: see [`Error::Ambiguous`].
 pub fn encode<T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Vec<u8>, Error> {
-    check_size(VALUE_BYTES_MAX, what, message_pack::encode(what, value, LEVELS_MAX)?.to_vec())
+    check_size(VALUE_BYTES_MAX, what, message_pack::encode_unambiguous(what, value, LEVELS_MAX)?.to_vec())
+}
+
+/// Like [`encode`], but accepts `Some(None)` and its like if the type reads them back.
+#[doc(hidden)]
+pub fn encode_lossless<T: Serialize + DeserializeOwned>(what: &'static str, value: &T) -> Result<Vec<u8>, Error> {
+    check_size(VALUE_BYTES_MAX, what, message_pack::encode_lossless(what, value, LEVELS_MAX)?.to_vec())
 }
 
 /// Decodes a value that is written in the default codec, MessagePack.
@@ -146,12 +161,19 @@ fn bincode<T: Serialize + ?Sized>(what: &'static str, value: &T, levels: u16) ->
 /// Encodes a value of an entity type, like [`Codec::encode`]. The codec is known at compile time, so the compiler
 /// generates no code for the other one. This halves the code of the shop.
 pub fn encode_as<E: Entity, T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Vec<u8>, Error> {
-    encode_in_buffer::<E, T>(what, value).map(|buffer| buffer.to_vec())
+    if const { E::CODEC.has_names() } {
+        encode(what, value)
+    } else {
+        check_size(VALUE_BYTES_MAX, what, bincode(what, value, LEVELS_MAX)?.to_vec())
+    }
 }
 
-/// Like [`encode_as`], without an allocation.
+/// Like [`encode_as`], without an allocation. It accepts `Some(None)` and its like if the type reads them back.
 #[doc(hidden)]
-pub fn encode_in_buffer<E: Entity, T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Buffer, Error> {
+pub fn encode_in_buffer<E: Entity, T: Serialize + DeserializeOwned>(
+    what: &'static str,
+    value: &T,
+) -> Result<Buffer, Error> {
     check_size(VALUE_BYTES_MAX, what, encode_levels::<E, T>(what, value, LEVELS_MAX)?)
 }
 
@@ -189,13 +211,13 @@ pub fn too_deep(key: impl std::fmt::Display) -> String {
     )
 }
 
-fn encode_levels<E: Entity, T: Serialize + ?Sized>(
+fn encode_levels<E: Entity, T: Serialize + DeserializeOwned>(
     what: &'static str,
     value: &T,
     levels: u16,
 ) -> Result<Buffer, Error> {
     if const { E::CODEC.has_names() } {
-        message_pack::encode(what, value, levels)
+        message_pack::encode_lossless(what, value, levels)
     } else {
         bincode(what, value, levels)
     }
@@ -268,6 +290,28 @@ mod tests {
         assert_eq!(Codec::Bincode.encode("event", &note), wire::encode("event", &note), "all fields are there");
         let bytes = encode("event", &Note { approved_by: None, ..note }).expect("encodes");
         assert_eq!(decode::<Note>("event", &bytes).expect("decodes").approved_by, None);
+    }
+
+    #[test]
+    fn some_that_would_be_read_as_none_is_refused() {
+        #[derive(Serialize, Deserialize)]
+        struct Wrapped(Option<u8>);
+        #[derive(Serialize, Deserialize)]
+        struct Marker;
+        fn is_refused<T: Serialize + DeserializeOwned>(value: T) -> bool {
+            let encoded = encode_lossless("event", &value);
+            assert_eq!(encode("event", &value), encoded);
+            encoded == Err(Error::Ambiguous { what: "event" })
+        }
+        assert!(is_refused(Some(None::<u8>)) && is_refused(Some(Some(None::<u8>))));
+        assert!(is_refused(vec![None, Some(())]) && is_refused(Some(Wrapped(None))));
+        assert!(is_refused(Some(serde_json::Value::Null)));
+        assert!(!is_refused(None::<Option<u8>>) && !is_refused(Some(Some(1))) && !is_refused(Wrapped(None)));
+        assert!(
+            !is_refused(Some(vec![None::<u8>])) && !is_refused(Some(Ok::<(), ()>(()))) && !is_refused(Some(Marker))
+        );
+        let bytes = Codec::Bincode.encode("event", &Some(None::<u8>)).expect("encodes");
+        assert_eq!(Codec::Bincode.decode("event", &bytes), Ok(Some(None::<u8>)));
     }
 
     #[test]

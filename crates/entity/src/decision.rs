@@ -2,15 +2,21 @@
 
 use super::{Effect, Entity};
 
-/// No entity has this many events: a version from here on is counted from a time in microseconds.
+/// No entity has this many events: a version from here on has skipped some numbers.
 pub const SKIPPED_VERSIONS_MIN: u64 = 100_000_000_000_000;
+
+/// The version above which new entities begin, once an entity of their type was erased at the version `erased`.
+pub fn version_floor_after_erasure(erased: u64) -> u64 {
+    if erased == 0 { 0 } else { erased.max(SKIPPED_VERSIONS_MIN) }
+}
 
 /// Facts chosen once by the owner, so that `decide` needs no clock and no random source.
 #[derive(Debug, Clone, Copy)]
 pub struct Context<'a> {
     /// The deciding entity's id.
     pub id: &'a str,
-    /// Events so far, unless versions were skipped; the next event gets this number plus one.
+    /// The entity's version, which is 0 without events. It is not their number, because versions skip after a restore or
+    /// an erasure. See also [`Entity::SKIPS_UNDONE_VERSIONS`].
     pub version: u64,
     /// Milliseconds since the Unix epoch. Never goes backwards for one entity.
     pub now_ms: u64,
@@ -19,7 +25,7 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// True if `version` is not the number of events: see [`Entity::SKIPS_UNDONE_VERSIONS`] and [`Effect::versions_from`].
+    /// True if `version` is not the number of events, because it has skipped some numbers.
     pub fn has_skipped_versions(&self) -> bool {
         self.version >= SKIPPED_VERSIONS_MIN
     }

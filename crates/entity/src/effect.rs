@@ -51,6 +51,19 @@ pub enum Effect {
         /// The reason why the job was given up.
         error: String,
     },
+    /// Cancel the timers of this entity, and note its last version. The owner puts it first in a decision that erases.
+    #[doc(hidden)]
+    Retire,
+    /// Like `DeadLetter`, for a task of a queue. These letters have their own limit, so they push out no others.
+    #[doc(hidden)]
+    TaskLetter {
+        /// The job that runs if an operator retries the dead letter.
+        task: Task,
+        /// Number of failed attempts.
+        attempts: u32,
+        /// The reason why the task was given up.
+        error: String,
+    },
 }
 
 impl Effect {
@@ -77,9 +90,9 @@ impl Effect {
         Self::CancelSchedule { name: name.into() }
     }
 
-    /// Deletes this entity after this decision: its state, its events and its list rows. It is then an entity without
-    /// events, at version 0. Replies under its idempotency keys are kept as usual, and so are its other effects. Its
-    /// schedules stay, too: cancel them in the same decision.
+    /// Deletes this entity after this decision: its state, its events, its list rows, and the timers that earlier
+    /// decisions have set. It is then an entity without events, at version 0. If it is created again, its versions
+    /// are above all its earlier ones. Replies under its idempotency keys are kept as usual, and so are its tells and jobs.
     pub fn erase() -> Self {
         Self::Erase
     }
@@ -91,10 +104,8 @@ impl Effect {
         Self::ForgetHistory
     }
 
-    /// Makes the versions of this entity begin with the present time in microseconds, and not with 1. Add it to the first
-    /// events of a type whose entities are erased and created again: a version of an erased entity never comes again, so
-    /// an old condition on a version cannot match. On an entity with events, it has an effect only with the first
-    /// events after a restore.
+    /// Makes the versions of this entity begin with the present time in microseconds, and not with 1. On an entity with
+    /// events, it has an effect only with the first events after a restore.
     pub fn versions_from(now_ms: u64) -> Self {
         Self::StartVersion(now_ms.saturating_mul(1000))
     }

@@ -34,6 +34,8 @@ pub mod wire;
 
 pub use codec::{Codec, Versioned};
 pub use condition::{Condition, Versions};
+#[doc(hidden)]
+pub use decision::version_floor_after_erasure;
 pub use decision::{Context, Decision, SKIPPED_VERSIONS_MIN};
 pub use draft::Draft;
 pub use effect::Effect;
@@ -70,11 +72,13 @@ pub trait Entity: Sized + Send + Sync + 'static {
     /// when a new [`Entity::LISTS_VERSION`] only adds a list, which nobody may query until all nodes have it.
     #[doc(hidden)]
     const LIST_QUERY_VERSION: u16 = Self::LISTS_VERSION;
-    /// Set it if clients hold versions, for example as `ETag`s. A restore undoes the writes after its backup, and their
-    /// versions must not name other content. So the first events after a restore are numbered from the time of the
-    /// restore in microseconds. The history has a gap there, and [`Context::version`] is not the number of events: it is
-    /// above 0 even for a new entity.
+    /// Versions never repeat, so they skip some numbers after a restore or an erasure. Set this if `decide` needs the
+    /// numbers of its own events: [`Context::version`] then includes the skip, and can be above 0 for a new entity.
     const SKIPS_UNDONE_VERSIONS: bool = false;
+    /// Only for Quorate's own types. [`Effect::erase`] then leaves the timers, and the versions of new entities. The type
+    /// promises that an old timer does no harm, and uses [`Effect::versions_from`] if it needs that.
+    #[doc(hidden)]
+    const HANDLES_ERASURE: bool = false;
     /// Only for Quorate's own types. It promises that the type has no invariants, that an entity without events decides
     /// every command at once, that a new entity rarely changes again soon, and that only the counts of its counted lists
     /// are read.
@@ -84,6 +88,9 @@ pub trait Entity: Sized + Send + Sync + 'static {
     /// and that a few kilobytes of events cannot take a small state near [`codec::STATE_BYTES_MAX`].
     #[doc(hidden)]
     const IS_PREDICTABLE: bool = false;
+    /// Only for Quorate's own types. The inspector then sends the type no commands, because they would bypass a guard.
+    #[doc(hidden)]
+    const IS_INTERNAL: bool = false;
 
     /// The result of applying all events. The default value is the state before the first event.
     type State: Default + Clone + Serialize + DeserializeOwned + Send + Sync + 'static;
@@ -183,7 +190,7 @@ pub trait Entity: Sized + Send + Sync + 'static {
 
 /// Encodes an event in the version this build writes.
 pub fn encode_event<E: Entity>(event: &E::Event) -> Result<Versioned, codec::Error> {
-    Ok(Versioned { version: E::EVENT_VERSION, bytes: codec::encode_as::<E, _>("event", event)? })
+    Ok(Versioned { version: E::EVENT_VERSION, bytes: codec::encode_in_buffer::<E, _>("event", event)?.to_vec() })
 }
 
 /// Decodes an event of any version this build knows.
@@ -199,7 +206,8 @@ pub fn decode_event_bytes<E: Entity>(version: u16, bytes: &[u8]) -> Result<E::Ev
 
 /// Encodes a command in the version this build writes.
 pub fn encode_command<E: Entity>(command: &E::Command) -> Result<Versioned, codec::Error> {
-    Ok(Versioned { version: E::COMMAND_VERSION, bytes: codec::encode_as::<E, _>("command", command)? })
+    let bytes = codec::encode_in_buffer::<E, _>("command", command)?.to_vec();
+    Ok(Versioned { version: E::COMMAND_VERSION, bytes })
 }
 
 /// Decodes a command of any version this build knows.

@@ -41,10 +41,17 @@ impl EffectTypes {
         let (text, bytes) = match &mut effect {
             Effect::Tell { entity_type, command, .. } => (of_command(entity_type, command), &mut command.bytes),
             Effect::Schedule { command, .. } => (of_command(E::TYPE, command), &mut command.bytes),
-            Effect::Task(task) | Effect::TimedTask(TimedTask { task, .. }) | Effect::DeadLetter { task, .. } => {
+            Effect::Task(task)
+            | Effect::TimedTask(TimedTask { task, .. })
+            | Effect::DeadLetter { task, .. }
+            | Effect::TaskLetter { task, .. } => {
                 (self.payloads.get(&task.handler).map(|text| text(&task.payload)), &mut task.payload)
             }
-            Effect::CancelSchedule { .. } | Effect::Erase | Effect::ForgetHistory | Effect::StartVersion(_) => {
+            Effect::CancelSchedule { .. }
+            | Effect::Erase
+            | Effect::ForgetHistory
+            | Effect::StartVersion(_)
+            | Effect::Retire => {
                 return effect;
             }
         };

@@ -7,7 +7,7 @@ use crate::compare::{EffectTypes, describe, same_decision_in_any_order};
 use quorate_entity::{
     Context, Decision, Effect, Entity, EntityKey, Versioned, codec,
     compare::{same, text},
-    decode_command, decode_event, wire,
+    decode_command, decode_event, version_floor_after_erasure, wire,
 };
 use quorate_runtime::{cluster::Unavailable, replica::Registry};
 use serde::{Serialize, de::DeserializeOwned};
@@ -63,6 +63,8 @@ pub type EventCheck<E> = Box<dyn Fn(&<E as Entity>::State, &<E as Entity>::Event
 pub struct Entities<E: Entity> {
     pub all: BTreeMap<String, Stored<E>>,
     pub checks: Vec<EventCheck<E>>,
+    /// The highest version that an erased entity has had.
+    erased_version: u64,
 }
 
 /// One entity.
@@ -80,7 +82,7 @@ pub struct Stored<E: Entity> {
 
 impl<E: Entity> Entities<E> {
     pub fn new() -> Self {
-        Self { all: BTreeMap::new(), checks: Vec::new() }
+        Self { all: BTreeMap::new(), checks: Vec::new(), erased_version: 0 }
     }
 
     /// Adds events that no command has decided.
@@ -103,8 +105,10 @@ impl<E: Entity> AnyEntities for Entities<E> {
         let key = input.key;
         let stored = self.all.entry(key.id.to_string()).or_insert_with(Stored::empty);
         let at_ms = input.now_ms.max(stored.at_ms);
-        let context = Context { id: &key.id, version: stored.version, now_ms: at_ms, random: input.random };
-        let (events, effects, reply) = match stored.decide(input, &context)? {
+        let base = if stored.version == 0 { version_floor_after_erasure(self.erased_version) } else { stored.version };
+        let version = if E::SKIPS_UNDONE_VERSIONS { base } else { stored.version };
+        let context = Context { id: &key.id, version, now_ms: at_ms, random: input.random };
+        let (events, mut effects, reply) = match stored.decide(input, &context)? {
             Decision::Accept { events, effects, reply } => (events, effects, reply),
             Decision::Reject(reason) => {
                 let rejection = read_back::<E, _>(key, "rejection", &reason)?;
@@ -119,10 +123,17 @@ impl<E: Entity> AnyEntities for Entities<E> {
             return Err(too_large(key, bytes, DECISION_BYTES_MAX));
         }
         if !events.is_empty() {
+            if base > stored.version {
+                effects.push(Effect::StartVersion(base));
+            }
             stored.apply(key, &events, encoded.clone(), &effects, &self.checks)?;
         }
         stored.at_ms = at_ms;
         if effects.contains(&Effect::Erase) {
+            if !E::HANDLES_ERASURE {
+                effects.insert(0, Effect::Retire);
+                self.erased_version = self.erased_version.max(stored.version);
+            }
             *stored = Stored { at_ms: at_ms + 1, ..Stored::empty() };
         }
         Ok(Handled::Accepted { events: encoded, effects, reply, at_ms })
@@ -193,7 +204,10 @@ impl<E: Entity> Stored<E> {
         checks: &[EventCheck<E>],
     ) -> Result<(), Problem> {
         let state = evolve::<E>(self.state.clone(), events, checks);
+        let start = if self.version == 0 { Effect::start_version(effects) } else { self.version };
+        let version = start + encoded.len() as u64;
         if effects.contains(&Effect::Erase) {
+            self.version = version;
             return Ok(());
         }
         let replayed = fold::<E>(self.reloaded.clone(), &encoded).map_err(Problem::Defect)?;
@@ -215,10 +229,7 @@ impl<E: Entity> Stored<E> {
             }
             (self.base, self.history) = (E::State::default(), Vec::new());
         }
-        if self.version == 0 {
-            self.version = Effect::start_version(effects);
-        }
-        self.version += encoded.len() as u64;
+        self.version = version;
         self.history.extend(encoded);
         (self.state, self.reloaded, self.state_bytes) = (state, reloaded, bytes);
         Ok(())
@@ -235,6 +246,8 @@ impl<E: Entity> Stored<E> {
         let (reloaded, bytes) = match saved {
             Ok(bytes) => (codec::decode_as::<E, _>("state", &bytes).map_err(defect)?, bytes.len()),
             Err(codec::Error::TooLarge { bytes, .. }) => (next, bytes),
+            // A cluster does not store such a state, and computes it from the events.
+            Err(codec::Error::Ambiguous { .. }) => (next, 0),
             Err(error) if error.is_too_deep() => {
                 return Err(Problem::Refused(Unavailable::Invalid { detail: codec::too_deep(key) }));
             }
@@ -300,9 +313,12 @@ fn read_back<E: Entity, T: Serialize + DeserializeOwned>(
     what: &'static str,
     value: &T,
 ) -> Result<Vec<u8>, Problem> {
-    let encoded = codec::encode_as::<E, T>(what, value);
+    let encoded = codec::encode_in_buffer::<E, T>(what, value).map(|bytes| bytes.to_vec());
     encoded.and_then(|bytes| codec::decode_as::<E, T>(what, &bytes).map(|_| bytes)).map_err(|error| match error {
         codec::Error::TooLarge { bytes, limit, .. } => too_large(key, bytes, limit),
+        codec::Error::Ambiguous { .. } => {
+            Problem::Refused(Unavailable::InvalidDecision { key: key.to_string(), detail: error.to_string() })
+        }
         error => undecodable::<T>(key, what, &error),
     })
 }

@@ -141,7 +141,9 @@ impl World {
         let key = EntityKey::new(E::TYPE, id).map_err(|error| invalid(error.to_string()))?;
         let command = match encode_command::<E>(&command.into()) {
             Ok(command) => command,
-            Err(error @ codec::Error::TooLarge { .. }) => return Err(invalid(error.to_string()).into()),
+            Err(error @ (codec::Error::TooLarge { .. } | codec::Error::Ambiguous { .. })) => {
+                return Err(invalid(error.to_string()).into());
+            }
             Err(error) => self.fail(format!("a command for {key} cannot be encoded: {error}")),
         };
         if self.messages.len() >= self.options.outbox {

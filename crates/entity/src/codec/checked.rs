@@ -5,6 +5,8 @@
 //! - `#[serde(skip_serializing_if)]` leaves fields out. Bincode writes no names, so a reader takes the bytes of the next
 //!   field for the missing one, often without an error. Serde reports each skipped field to the serializer. Bincode
 //!   ignores that report; this wrapper returns an error.
+//! - MessagePack writes `Some(None)`, `Some(())` and `Some(Value::Null)` as nil, like `None`. This wrapper only counts
+//!   them, because a type can tell them apart by leaving out a field that is `None`.
 
 use crate::codec;
 use serde::ser::{
@@ -16,6 +18,17 @@ use std::{cell::Cell, fmt::Display};
 thread_local! {
     /// Set when a value has too many levels. The error of a serializer can carry only a text.
     static IS_TOO_DEEP: Cell<bool> = const { Cell::new(false) };
+    /// Counts the values that are written as nil inside a `Some`.
+    static NILS_IN_SOME: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Runs `encode`, which serializes a [`Checked`] value in MessagePack. Also returns whether that has a `Some` that is
+/// written as nil.
+#[inline]
+pub fn detect_nil_in_some<T>(encode: impl FnOnce() -> Result<T, codec::Error>) -> Result<(T, bool), codec::Error> {
+    let before = NILS_IN_SOME.get();
+    let encoded = encode()?;
+    Ok((encoded, NILS_IN_SOME.get() != before))
 }
 
 /// Runs `encode`, which serializes a [`Checked`] value. Returns [`codec::Error::TooDeep`] if it fails for the depth.
@@ -35,19 +48,26 @@ fn too_deep<E: Error>() -> E {
 }
 
 /// Serializes like the inner value. Fails if that has more than this number of levels, or if it skips a field although
-/// the codec has no `NAMES`.
-pub struct Checked<'a, T: ?Sized, const NAMES: bool>(pub &'a T, pub u16);
+/// the codec has no `NAMES`. `IS_IN_SOME` is true if the value alone stands for a `Some` in the encoding.
+pub struct Checked<'a, T: ?Sized, const NAMES: bool, const IS_IN_SOME: bool = false>(pub &'a T, pub u16);
 
-impl<T: Serialize + ?Sized, const NAMES: bool> Serialize for Checked<'_, T, NAMES> {
+impl<T: Serialize + ?Sized, const NAMES: bool, const IS_IN_SOME: bool> Serialize for Checked<'_, T, NAMES, IS_IN_SOME> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.0.serialize(Checker::<S, NAMES>(serializer, self.1))
+        self.0.serialize(Checker::<S, NAMES, IS_IN_SOME>(serializer, self.1))
     }
 }
 
 /// Wraps a serializer, or a part of one. Has the number of levels that are left.
-struct Checker<S, const NAMES: bool>(S, u16);
+struct Checker<S, const NAMES: bool, const IS_IN_SOME: bool = false>(S, u16);
 
-impl<S, const NAMES: bool> Checker<S, NAMES> {
+impl<S, const NAMES: bool, const IS_IN_SOME: bool> Checker<S, NAMES, IS_IN_SOME> {
+    #[inline]
+    fn count_nil() {
+        if IS_IN_SOME {
+            NILS_IN_SOME.set(NILS_IN_SOME.get().wrapping_add(1));
+        }
+    }
+
     #[inline]
     fn below<E: Error>(&self, levels: u16) -> Result<u16, E> {
         self.1.checked_sub(levels).ok_or_else(too_deep)
@@ -71,7 +91,7 @@ macro_rules! containers {
     )*};
 }
 
-impl<S: Serializer, const NAMES: bool> Serializer for Checker<S, NAMES> {
+impl<S: Serializer, const NAMES: bool, const IS_IN_SOME: bool> Serializer for Checker<S, NAMES, IS_IN_SOME> {
     type Ok = S::Ok;
     type Error = S::Error;
     type SerializeSeq = Checker<S::SerializeSeq, NAMES>;
@@ -99,8 +119,6 @@ impl<S: Serializer, const NAMES: bool> Serializer for Checker<S, NAMES> {
         serialize_char(v: char);
         serialize_str(v: &str);
         serialize_bytes(v: &[u8]);
-        serialize_none();
-        serialize_unit();
         serialize_unit_struct(name: &'static str);
         serialize_unit_variant(name: &'static str, index: u32, variant: &'static str);
     }
@@ -115,13 +133,24 @@ impl<S: Serializer, const NAMES: bool> Serializer for Checker<S, NAMES> {
         serialize_struct_variant(name: &'static str, index: u32, variant: &'static str, len: usize) -> SerializeStructVariant, 2;
     }
 
+    fn serialize_none(self) -> Result<S::Ok, S::Error> {
+        Self::count_nil();
+        self.0.serialize_none()
+    }
+
+    fn serialize_unit(self) -> Result<S::Ok, S::Error> {
+        Self::count_nil();
+        self.0.serialize_unit()
+    }
+
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<S::Ok, S::Error> {
-        let value = Checked::<T, NAMES>(value, self.below(1)?);
+        // The codec without names writes a tag for `Some`.
+        let value = Checked::<T, NAMES, NAMES>(value, self.below(1)?);
         self.0.serialize_some(&value)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<S::Ok, S::Error> {
-        let value = Checked::<T, NAMES>(value, self.below(1)?);
+        let value = Checked::<T, NAMES, IS_IN_SOME>(value, self.below(1)?);
         self.0.serialize_newtype_struct(name, &value)
     }
 

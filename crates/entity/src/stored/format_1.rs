@@ -2,7 +2,7 @@
 
 use crate::{
     Entity, Versioned,
-    codec::{Error, decode_as, encode_as},
+    codec::{Error, decode_as, encode_in_buffer},
     wire,
 };
 use serde::{Serialize, de::DeserializeOwned};
@@ -81,7 +81,7 @@ fn read<T: DeserializeOwned>(
     }
 }
 
-/// Encodes a value, and checks that nothing of it is lost: MessagePack reads `Some(None)` back as `None`.
+/// Encodes a value, and checks that nothing of it is lost.
 fn write<E: Entity, T: Serialize + DeserializeOwned>(what: &'static str, value: &T) -> Result<Vec<u8>, Error> {
     // Sorted, because two equal hash maps have their entries in different orders.
     let content = |value: &T| {
@@ -90,7 +90,7 @@ fn write<E: Entity, T: Serialize + DeserializeOwned>(what: &'static str, value: 
             bytes
         })
     };
-    let bytes = encode_as::<E, _>(what, value)?;
+    let bytes = encode_in_buffer::<E, _>(what, value)?.to_vec();
     match decode_as::<E, T>(what, &bytes) {
         Ok(read) if content(&read)? == content(value)? => Ok(bytes),
         _ => {

@@ -16,6 +16,7 @@ use super::{
     session::Session,
 };
 use crate::{
+    features::Feature,
     replica::{
         applied::Timers,
         entry::{self, Change, Item, Kept, KeyedAnswer},
@@ -28,7 +29,7 @@ use crate::{
     request::{Cause, CommandReply, CommandRequest, Idempotency, Unavailable},
 };
 use next_state::StateSize;
-use quorate_entity::{Condition, Context, Effect, EntityKey, codec};
+use quorate_entity::{Condition, Context, Effect, EntityKey, codec, version_floor_after_erasure};
 use quorate_net::__private::supervision::guard;
 use quorate_telemetry::Traceparent;
 use std::sync::{
@@ -80,6 +81,8 @@ pub struct EntityActor {
     version: u64,
     /// The shard's version floor; 0 unless it was restored.
     version_floor: u64,
+    /// No earlier entity with this key has had a higher version. It counts only while this one has no events.
+    erased_version: u64,
     at_ms: u64,
     size: StateSize,
     /// True if the initial state violates its invariants.
@@ -179,6 +182,11 @@ impl EntityActor {
         let has_unknown_event = state.is_none() && session.machine.has_unknown_event(key);
         let state =
             state.or_else(|| has_unknown_event.then(|| entity_type.empty())).ok_or("its state cannot be read")?;
+        let erased_version = if version == 0 && !entity_type.handles_erasure() {
+            session.machine.look(|state| state.erased_version(&key.entity_type)).map_err(|error| error.to_string())?
+        } else {
+            0
+        };
         let broken = !session.machine.examine(key, version, &state);
         Ok(Box::new(Self {
             key: key.clone(),
@@ -187,6 +195,7 @@ impl EntityActor {
             state,
             version,
             version_floor: session.machine.look(|state| state.restores.version_floor()),
+            erased_version,
             at_ms,
             size: StateSize::of_version(version),
             broken,
@@ -241,7 +250,8 @@ impl EntityActor {
             tracing::debug!(entity = %self.key, expected = request.if_version, actual, "version mismatch");
             return Ok(Step::AfterPending(CommandReply::VersionMismatch { actual }));
         }
-        let context = Context { id: &self.key.id, version: self.next_base(), now_ms, random: rand::random() };
+        let version = if self.entity_type.skips_undone_versions() { self.next_base() } else { self.version };
+        let context = Context { id: &self.key.id, version, now_ms, random: rand::random() };
         match self.entity_type.decide(&self.state, &request.command, &context)? {
             Decided::Reject(reason) => self.reject(request, now_ms, reason),
             Decided::Accept(Accepted { events, effects, reply, .. })
@@ -264,9 +274,10 @@ impl EntityActor {
         (!is_met).then_some(actual)
     }
 
-    /// The version from which the next events are numbered.
+    /// VERSIONS-NEVER-REPEAT: the version from which the next events are numbered.
     fn next_base(&self) -> u64 {
-        if self.entity_type.skips_undone_versions() { self.version.max(self.version_floor) } else { self.version }
+        let used = if self.version == 0 { version_floor_after_erasure(self.erased_version) } else { self.version };
+        used.max(self.version_floor)
     }
 
     /// BOUNDED-CAUSES: refuses the command for now. It is sent again until enough of the effects with its root are
@@ -323,14 +334,27 @@ impl EntityActor {
         if !events.is_empty() && self.next_base() > self.version {
             effects.push(Effect::StartVersion(self.next_base()));
         }
+        for effect in &mut effects {
+            if let Effect::TaskLetter { task, attempts, error } = effect
+                && !self.session.others.supports(Feature::TaskLetters)
+            {
+                *effect = Effect::dead_letter(task.clone(), *attempts, error.as_str());
+            }
+        }
         let (key, registry) = (self.key.clone(), self.session.machine.registry());
         let checked = effects.iter().try_for_each(|effect| registry.check_effect(&key, effect));
         checked.map_err(|detail| Unavailable::InvalidDecision { key: key.to_string(), detail })?;
         if !outbox::has_room(&self.session, request.chain, sent(&effects)) {
             return Err(self.hold_back());
         }
-        let marks = self.mark(request, &effects);
         let is_erased = effects.contains(&Effect::Erase);
+        let is_retired =
+            is_erased && !self.entity_type.handles_erasure() && self.session.others.supports(Feature::Retirement);
+        if is_retired {
+            // It comes first, so that it leaves the timers of this decision.
+            effects.insert(0, Effect::Retire);
+        }
+        let marks = self.mark(request, &effects);
         let base_version = self.version;
         let start =
             entry::start_version(base_version, self.version_floor, events.len(), Effect::start_version(&effects));
@@ -347,6 +371,9 @@ impl EntityActor {
             item,
         };
         (self.version, self.at_ms) = (version, at_ms);
+        if is_retired {
+            self.erased_version = self.erased_version.max(version);
+        }
         if is_erased {
             self.version = 0;
             // An entity that is created again must not get the versions of the one before: see `Effect::versions_from`.
@@ -390,7 +417,9 @@ impl EntityActor {
             chain: request.chain,
             answer: None,
         };
-        let item = self.encode(&Item::Change(change))?;
+        let item =
+            super::inspector::rejected_tell(&self.session, &*self.entity_type, change, &request.command, &reason);
+        let item = self.encode(&item)?;
         Ok(Step::Propose { item, effects: Vec::new(), pending_reply: PendingReply::Rejected(reason), marks })
     }
 

@@ -3,6 +3,7 @@
 use super::{Answer, Ask, ShardRequest, hosted::ActorAsk};
 use crate::{
     catalog::Layouts,
+    features::Feature,
     request::{CommandReply, CommandRequest, TellBatch, Unavailable},
 };
 use futures::future::BoxFuture;
@@ -13,6 +14,9 @@ use tokio::sync::watch;
 /// Access to the other shards. Routing implements it, because it knows their owners.
 pub trait OtherShards: Send + Sync {
     fn cluster(&self) -> ClusterId;
+
+    /// True if every member is known to have the feature.
+    fn supports(&self, feature: Feature) -> bool;
 
     /// The number of shards that this node owns, and the number of all shards.
     fn share(&self) -> (usize, usize);

@@ -8,6 +8,7 @@ use super::forwarding;
 use crate::{
     catalog::{Layout, Layouts, Placement, View},
     clock::deadline_after,
+    features::Feature,
     owner::{
         Answer, Ask, OtherShards, ShardHost, ShardRequest,
         hosted::{ActorAsk, Awaited, HostedTypes},
@@ -45,12 +46,22 @@ pub struct Routes {
     pub layout: Layout,
     pub layouts: Layouts,
     pub placements: HashMap<GroupId, Placement>,
+    pub members: Vec<NodeId>,
+    /// The common protocol version that the catalog stores; 0 if it has none.
+    pub protocol: u16,
 }
 
 impl From<&View> for Routes {
     fn from(view: &View) -> Self {
         let placements = view.placements.iter().map(|p| (p.group, p.clone())).collect();
-        Self { version: view.version, layout: view.layout(), layouts: view.later.layouts.clone(), placements }
+        Self {
+            version: view.version,
+            layout: view.layout(),
+            layouts: view.later.layouts.clone(),
+            placements,
+            members: view.members.iter().map(|member| member.node).collect(),
+            protocol: view.later.protocol.unwrap_or(0),
+        }
     }
 }
 
@@ -538,6 +549,17 @@ impl Router {
 impl OtherShards for Router {
     fn cluster(&self) -> ClusterId {
         self.cluster()
+    }
+
+    fn supports(&self, feature: Feature) -> bool {
+        let members = match &*self.0.routes.read() {
+            routes if routes.protocol >= feature.since() => return true,
+            routes => routes.members.clone(),
+        };
+        // The catalog of a new cluster has no version yet.
+        let peers = self.peers();
+        let version = |member| if member == self.me() { peers.transport.protocol() } else { peers.version(member) };
+        members.into_iter().map(version).min().is_some_and(|lowest| lowest >= feature.since())
     }
 
     fn share(&self) -> (usize, usize) {

@@ -94,6 +94,7 @@ pub struct Order;
 
 impl Entity for Order {
     const TYPE: &'static str = "order";
+    const HANDLES_ERASURE: bool = true;
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 3;
     /// Nodes of 0.1.5 send this version with their queries.

@@ -14,7 +14,7 @@ const HOUR_MS: u64 = 3_600_000;
 
 /// The commands, by the id of their robot.
 fn commands() -> Vec<(&'static str, Vec<Do>)> {
-    let (forget, erase) = (Do::Effect(Effect::forget_history()), Do::Effect(Effect::erase()));
+    let forget = Do::Effect(Effect::forget_history());
     let thrice = Retry { attempts_max: 3, backoff_min_ms: 1, ..Retry::default() };
     let task = |handler: &str, tag: &str, to: &str| run(TimedTask::new(handler, tag, to.to_owned()).retry(thrice));
     vec![
@@ -22,8 +22,6 @@ fn commands() -> Vec<(&'static str, Vec<Do>)> {
         ("replaced", vec![schedule("t", HOUR_MS, note("second")), Do::Effect(Effect::cancel_schedule("u"))]),
         ("rejects", vec![note("lost"), tell("rejects", note("lost")), Do::Reject]),
         ("rejects", vec![schedule("t", HOUR_MS, Do::Reject), tell("rejects", Do::Reject)]),
-        ("erased", vec![note("old"), schedule("t", HOUR_MS, note("new"))]),
-        ("erased", vec![note("last"), erase]),
         ("skips", vec![note("first"), Do::Effect(Effect::versions_from(5))]),
         ("forgets", vec![note("1"), note("2")]),
         ("forgets", vec![forget.clone()]),
@@ -99,6 +97,30 @@ async fn a_world_ends_as_a_cluster_does() {
         let history = robot.history(0, 100, Consistency::Linearizable).await.expect("readable");
         assert_eq!(world.events::<Robot>(id).len(), history.len(), "{id}");
     }
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn successor_of_an_erased_entity_is_the_same_in_a_world_and_in_a_cluster() {
+    let mut world = world(0);
+    let builder = Cluster::in_memory(1).entity::<Robot>().configure(|config| config.cluster.shards = 1);
+    let cluster = builder.start().await.expect("starts");
+    let erase = || Do::Effect(Effect::erase());
+    let commands = [
+        vec![note("old"), schedule("t", HOUR_MS, erase())],
+        vec![note("last"), schedule("u", HOUR_MS, note("wanted")), erase()],
+        vec![note("new")],
+    ];
+    for command in commands {
+        let real = cluster.entity::<Robot>("a").ask(command.clone()).await;
+        assert_eq!(world.ask::<Robot>("a", command), real);
+    }
+    world.advance(Duration::from_millis(2 * HOUR_MS));
+    cluster.advance(Duration::from_millis(2 * HOUR_MS)).await;
+    let real = cluster.entity::<Robot>("a").state(Consistency::Linearizable).await.expect("readable");
+    assert_eq!(real.state, ["new", "wanted"]);
+    assert!(real.version > 2);
+    assert_eq!((world.state::<Robot>("a"), world.version::<Robot>("a")), (real.state, real.version));
     cluster.shutdown().await;
 }
 

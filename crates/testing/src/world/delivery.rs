@@ -151,23 +151,32 @@ impl World {
                 self.messages.push(Message::new(from, Content::Tell { to, command }, due_ms, chain));
             }
             Effect::Schedule { name, at_ms: due_ms, command } => {
-                self.timers.retain(|timer| !timer.is_timer(from, &name));
+                self.cancel_timers(|timer| timer.is_timer(from, &name));
                 let chain = if due_ms >= at_ms.saturating_add(PAUSE_MIN_MS) { 0 } else { chain };
                 self.timers.push(Message::new(from, Content::Timer { name, command }, due_ms, chain));
             }
-            Effect::CancelSchedule { name } => self.timers.retain(|timer| !timer.is_timer(from, &name)),
+            Effect::CancelSchedule { name } => self.cancel_timers(|timer| timer.is_timer(from, &name)),
+            Effect::Retire => {
+                self.cancel_timers(|timer| timer.sender == *from && matches!(timer.content, Content::Timer { .. }));
+            }
             Effect::Task(task) => self.queue(from, TimedTask { task, run_at_ms: 0, deadline_ms: None }.into(), 0, 0),
             Effect::TimedTask(TimedTask { task, run_at_ms, deadline_ms }) => {
                 let task = Content::Task(self.new_task(task, deadline_ms));
                 self.messages.push(Message::new(from, task, run_at_ms.max(self.now_ms), 0));
             }
-            Effect::DeadLetter { task, error, .. } => {
+            Effect::DeadLetter { task, error, .. } | Effect::TaskLetter { task, error, .. } => {
                 let task = Content::Task(self.new_task(task, None));
                 self.give_up(Message::new(from, task, self.now_ms, 0), error);
             }
             // They change the entity itself.
             Effect::Erase | Effect::ForgetHistory | Effect::StartVersion(_) => {}
         }
+    }
+
+    /// A timer that its entity has refused waits among the messages.
+    fn cancel_timers(&mut self, is_cancelled: impl Fn(&Message) -> bool) {
+        self.timers.retain(|timer| !is_cancelled(timer));
+        self.messages.retain(|message| !is_cancelled(message));
     }
 
     /// Queues a refused command again, until both the number and the time of its refusals reach their limits.
@@ -184,10 +193,6 @@ impl World {
                 _ => refusal.to_string(),
             };
             return self.give_up(message, why);
-        }
-        // A refused timer becomes a tell to its entity, and cannot be cancelled any more.
-        if let Content::Timer { command, .. } = &message.content {
-            message.content = Content::Tell { to: message.sender.clone(), command: command.clone() };
         }
         message.refused = Some((count, since_ms));
         message.due_ms = self.now_ms.saturating_add((REFUSED_WAIT_MIN_MS << count.min(10)).min(REFUSED_WAIT_MAX_MS));

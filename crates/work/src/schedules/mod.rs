@@ -172,6 +172,7 @@ pub enum Rejection {
 
 impl Entity for Schedule {
     const TYPE: &'static str = "schedule";
+    const HANDLES_ERASURE: bool = true;
     const CODEC: Codec = Codec::MessagePack;
     const LISTS_VERSION: u16 = 1;
     const SKIPS_UNDONE_VERSIONS: bool = true;

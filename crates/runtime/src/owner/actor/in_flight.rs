@@ -33,6 +33,8 @@ enum Mark {
     Key(u64),
     /// The hash of an entity, and of the name of a timer that it sets or cancels.
     TimerName(u64),
+    /// The hash of an entity that cancels all its timers.
+    AllTimers(u64),
 }
 
 /// The marks of one change. They are removed when the change is committed or has failed.
@@ -50,15 +52,20 @@ impl InFlight {
 
     /// True if an uncommitted change replaces or cancels this timer.
     pub fn changes_timer(&self, entity: &EntityKey, name: &str) -> bool {
-        self.all.lock().contains_key(&self.timer_name(entity, name))
+        let marks = [self.timer_name(entity, name), self.all_timers(entity)];
+        marks.iter().any(|mark| self.all.lock().contains_key(mark))
     }
 
     /// Marks the change of this command. The result also holds the claim of its effects.
     pub fn add(&self, request: &CommandRequest, effects: &[Effect], claim: Option<Claim>) -> Marks {
         let mut own: SmallVec<_> = marks_of(request, &self.hasher).into_iter().flatten().collect();
         for effect in effects {
-            if let Effect::Schedule { name, .. } | Effect::CancelSchedule { name } = effect {
-                own.push(self.timer_name(&request.key, name));
+            match effect {
+                Effect::Schedule { name, .. } | Effect::CancelSchedule { name } => {
+                    own.push(self.timer_name(&request.key, name));
+                }
+                Effect::Retire => own.push(self.all_timers(&request.key)),
+                _ => {}
             }
         }
         for mark in &own {
@@ -69,6 +76,10 @@ impl InFlight {
 
     fn timer_name(&self, entity: &EntityKey, name: &str) -> Mark {
         Mark::TimerName(self.hasher.hash_one((entity, name)))
+    }
+
+    fn all_timers(&self, entity: &EntityKey) -> Mark {
+        Mark::AllTimers(self.hasher.hash_one(entity))
     }
 }
 
@@ -105,6 +116,16 @@ mod tests {
         let (entity, command) = (EntityKey::new("order", id).unwrap(), Versioned { version: 1, bytes: Vec::new() });
         let idempotency = key.map(|key| Idempotency { key: key.into(), fingerprint: [0; 16] });
         CommandRequest { idempotency, ..CommandRequest::new(entity, command, cause, CausalChain::default()) }
+    }
+
+    #[test]
+    fn timers_of_an_entity_wait_for_its_erasure() {
+        let in_flight = InFlight::default();
+        let [erasure, other] = ["a", "b"].map(|id| request(id, Cause::Client, None));
+        let marks = in_flight.add(&erasure, &[Effect::Retire, Effect::Erase], None);
+        assert!(in_flight.changes_timer(&erasure.key, "due") && !in_flight.changes_timer(&other.key, "due"));
+        drop(marks);
+        assert!(!in_flight.changes_timer(&erasure.key, "due"));
     }
 
     #[test]

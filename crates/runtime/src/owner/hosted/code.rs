@@ -125,8 +125,8 @@ fn encode_reply<A: Hosted>(reply: &A::Reply) -> Option<Vec<u8>> {
 }
 
 /// Encodes a request or a reply.
-pub fn encode(what: &'static str, value: &impl Serialize) -> Result<Vec<u8>, codec::Error> {
-    let bytes = match codec::encode(what, value) {
+pub fn encode<T: Serialize + DeserializeOwned>(what: &'static str, value: &T) -> Result<Vec<u8>, codec::Error> {
+    let bytes = match codec::encode_lossless(what, value) {
         Ok(encoded) if encoded.len() > MESSAGE_BYTES_MAX => encoded.len(),
         Err(codec::Error::TooLarge { bytes, .. }) => bytes,
         other => return other,

@@ -178,7 +178,7 @@ impl Sender<'_> {
         if is_last {
             probe::pause(Point::SendsInheritance, session.group.me()).await;
             let inheritance = session.machine.look(|state| state.inheritance(self.of, session.others.cluster()));
-            rows.push(inheritance.map_err(|error| error.to_string())?);
+            rows.extend(inheritance.map_err(|error| error.to_string())?);
         } else if !rows.is_empty() {
             let point = if from.is_catching_up() { Point::SendsChanges } else { Point::CopiesRows };
             probe::pause(point, session.group.me()).await;

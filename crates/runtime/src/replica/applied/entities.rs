@@ -1,5 +1,6 @@
 //! The applied entities: their events, their cached states, and their rows in checkpoints.
 
+mod erased;
 mod rebuild;
 
 pub use rebuild::{PendingRebuilds, Rebuild};

@@ -1,7 +1,10 @@
 //! Applies the items of a log entry to the parts of the state.
 
 use super::{
-    Answers, AppliedState, Delivery, QueuedTask, Timer, Timers, dead_letters::shorten, hold::Stage, unreadable_entry,
+    Answers, AppliedState, Delivery, QueuedTask, Timer, Timers,
+    dead_letters::{Pool, shorten},
+    hold::Stage,
+    unreadable_entry,
 };
 use crate::{
     replica::{
@@ -71,6 +74,8 @@ impl AppliedState {
             // A chunk rebuilds many entities. Each would otherwise move the tasks of this thread to another one.
             Item::Restore { backup, step } => hand_off(|| self.restore(backup, step)),
             Item::BeginRestore { backup, cluster, head } => hand_off(|| self.begin_restore(backup, cluster, head)),
+            // Its change is refused like any other if the shard takes none.
+            Item::RejectedTell { change, tell } => self.apply_rejected_tell(change, &tell),
             // The owner proposed these before the restore began.
             Item::Rejected { .. } if self.restores.under_way() => Ok(Outcome::Refused { actual: 0 }),
             _ if self.restores.under_way() => Ok(Outcome::Done),
@@ -174,6 +179,7 @@ impl AppliedState {
         for (at, effect) in (0..).zip(change.effects.drain(..)) {
             self.meta.next_effect = before + at;
             match effect {
+                EffectRef::Retire => self.retire(&change.key, version)?,
                 EffectRef::Erase => self.erase(&change.key)?,
                 EffectRef::ForgetHistory if change.events.is_empty() || change.base_version == 0 => {}
                 EffectRef::ForgetHistory => self.forget_history(&change.key, version - change.events.len() as u64)?,
@@ -289,8 +295,13 @@ impl AppliedState {
                 self.add_outgoing(from, Delivery::Task(queued), chain)?;
                 self.bury(self.meta.next_effect, now_ms, shorten(error))?;
             }
+            EffectRef::TaskLetter { task, attempts, error } => {
+                let queued = QueuedTask { attempts, ..QueuedTask::new(task, now_ms) };
+                self.add_outgoing(from, Delivery::Task(queued), chain)?;
+                self.bury_in(Pool::Tasks, self.meta.next_effect, now_ms, shorten(error))?;
+            }
             // They change the entity itself: see `apply_change`.
-            EffectRef::Erase | EffectRef::ForgetHistory | EffectRef::StartVersion(_) => {}
+            EffectRef::Erase | EffectRef::ForgetHistory | EffectRef::StartVersion(_) | EffectRef::Retire => {}
         }
         Ok(())
     }

@@ -8,6 +8,9 @@ use quorate_entity::{EntityKey, Versioned};
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
 
+/// Number of an entity's timers that are read at once.
+const CANCEL_STEP: usize = 1024;
+
 /// A command that an entity gets at a later time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Timer {
@@ -85,6 +88,23 @@ impl Timers {
             rows.replicated().delete(by_name);
         }
         Ok(())
+    }
+
+    pub(super) fn cancel_all(rows: &mut Overlay, entity: &EntityKey) -> Result<(), Error> {
+        let mut start = keys::timer_name(entity, "").into_vec();
+        // A name is UTF-8, which never has this byte.
+        let end = keys::join(&[&start, keys::END]);
+        loop {
+            let found = rows.scan(&start, &end, CANCEL_STEP)?;
+            let next = found.last().filter(|_| found.len() == CANCEL_STEP).map(|(last, _)| keys::after(last));
+            for (by_name, timer) in found {
+                let (at_ms, number) = decode(&timer)?;
+                rows.replicated().delete(keys::timer(at_ms, number));
+                rows.replicated().delete(by_name);
+            }
+            let Some(next) = next else { return Ok(()) };
+            start = next;
+        }
     }
 
     pub(super) fn remove(&mut self, rows: &mut Overlay, at_ms: u64, number: u64) -> Result<Option<Timer>, Error> {

@@ -127,6 +127,8 @@ pub enum EffectRef<'a> {
     ForgetHistory,
     StartVersion(u64),
     DeadLetter { task: Task, attempts: u32, error: String },
+    Retire,
+    TaskLetter { task: Task, attempts: u32, error: String },
 }
 
 impl<'a> ChangeRef<'a> {
@@ -185,7 +187,9 @@ mod tests {
                 Effect::Erase,
                 Effect::ForgetHistory,
                 Effect::StartVersion(77),
-                Effect::dead_letter(task, 4, "no"),
+                Effect::dead_letter(task.clone(), 4, "no"),
+                Effect::TaskLetter { task, attempts: 5, error: "no".into() },
+                Effect::Retire,
             ],
             cause: Cause::Timer { at_ms: 5, number: 6 },
             chain: CausalChain { root: 1, length: 2 },

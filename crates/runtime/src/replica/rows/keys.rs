@@ -21,6 +21,7 @@ pub const RUNNING_HASH: &[u8] = RowKind::RunningHash.prefix();
 pub const RESTORING: &[u8] = RowKind::Restoring.prefix();
 pub const ORIGINS: &[u8] = RowKind::Origins.prefix();
 pub const VERSION_FLOOR: &[u8] = RowKind::VersionFloor.prefix();
+pub const ERASED_VERSIONS: &[u8] = RowKind::ErasedVersions.prefix();
 pub const HOLD: &[u8] = RowKind::Hold.prefix();
 pub const OUTFLOW: &[u8] = RowKind::Outflow.prefix();
 pub const INTAKE: &[u8] = RowKind::Intake.prefix();

@@ -59,6 +59,8 @@ row_kinds! {
         Event = [b'h'],
         /// Entity, idempotency key: the answer under that key.
         Answer = [b'i'],
+        /// Number: a tell that its receiver has rejected.
+        RejectedTell = [b'j'],
         /// Index, part: the keys that a log entry has changed in a parent of a move, until they are sent.
         TrackedKeys = [b'k'],
         /// Type, list, of, order, id: a row of a list. Type, 0xff, list, of: the number of rows of a counted list.
@@ -87,6 +89,8 @@ row_kinds! {
         FeedAncestry = [b'F', b'a'],
         /// In a child of a move: its last chunk, and whether it is open.
         Intake = [b'b', b'c'],
+        /// The highest version that an erased entity has had, by type.
+        ErasedVersions = [b'b', b'e'],
         /// In a restored shard: a version above those of the writes that the restore has undone.
         VersionFloor = [b'b', b'f'],
         /// An operator's hold, or the end of the last one.
@@ -150,6 +154,10 @@ impl RowKind {
             List | ListVersions | IndexScope | IndexRow => false,
             // They are about this cluster's log.
             AppliedEntries | RunningHash | Feed | FeedRow | FeedAncestry | VersionFloor => false,
+            // The version floor of a restored shard is above them.
+            ErasedVersions => false,
+            // They only help an operator to find a recent fault.
+            RejectedTell => false,
             // They belong to an operator's actions in this cluster.
             Stopped | Hold | Restoring | Outflow | TrackedKeys | FeedSent | Intake | Inheritance => false,
         }
@@ -171,7 +179,9 @@ impl RowKind {
             Entity => InMove::With(Event),
             Timer => InMove::With(TimerName),
             Meta | Received | Origins | VersionFloor | Hold | Feed | FeedAncestry => InMove::With(Inheritance),
+            ErasedVersions => InMove::With(Inheritance),
             FeedRow => InMove::Divided,
+            RejectedTell => InMove::LeftBehind,
             List | ListVersions | IndexRow | AppliedEntries | RunningHash => InMove::Derived,
             Restoring | Outflow | TrackedKeys | FeedSent | Intake | Inheritance => InMove::LeftBehind,
         }
@@ -181,11 +191,12 @@ impl RowKind {
         use RowKind::*;
         match self {
             Entity => InDigest::Record,
+            RejectedTell => InDigest::Shared,
             List | IndexScope | IndexRow => InDigest::Derived,
             Meta | RunningHash | ListVersions | AppliedEntries => InDigest::Ignored,
             Event | Answer | AnswerExpiry | Timer | TimerName | Outbox | DeadLetter | Received | Stopped | Hold
             | Feed | FeedRow | FeedAncestry | Origins | VersionFloor | Restoring | Outflow | TrackedKeys | FeedSent
-            | Intake | Inheritance => InDigest::Shared,
+            | Intake | Inheritance | ErasedVersions => InDigest::Shared,
         }
     }
 

@@ -38,8 +38,8 @@ struct Inheritance {
 }
 
 impl AppliedState {
-    /// The last row that a sealed parent sends.
-    pub fn inheritance(&self, of: Move, cluster: ClusterId) -> Result<Row, Error> {
+    /// The last rows that a sealed parent sends.
+    pub fn inheritance(&self, of: Move, cluster: ClusterId) -> Result<Vec<Row>, Error> {
         let inheritance = Inheritance {
             of,
             effects: self.meta.next_effect,
@@ -51,7 +51,12 @@ impl AppliedState {
             feed: self.feed.record().clone(),
             ancestry: Tail(self.ancestry_of_children(of)?),
         };
-        Ok((Bytes::from_static(keys::INHERITANCE), Some(encode(&inheritance)?.into())))
+        let mut rows = Vec::new();
+        if let Some(versions) = self.overlay.get(keys::ERASED_VERSIONS)? {
+            rows.push((Bytes::from_static(keys::ERASED_VERSIONS), Some(versions)));
+        }
+        rows.push((Bytes::from_static(keys::INHERITANCE), Some(encode(&inheritance)?.into())));
+        Ok(rows)
     }
 
     /// Makes a child continue where its parent was sealed. Returns `false` if it has no inheritance.

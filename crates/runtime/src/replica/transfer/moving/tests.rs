@@ -222,7 +222,7 @@ impl Family {
         // A seal ends the session, and its reader with it.
         self.change_owner();
         while !self.send() {}
-        self.deliver(vec![self.parent.inheritance(MOVE, ClusterId(9)).expect("encodes")]);
+        self.deliver(self.parent.inheritance(MOVE, ClusterId(9)).expect("encodes"));
         for (child, late) in self.sent.clone().into_iter().step_by(2) {
             apply(&mut self.children[child], Item::Move(Step::Chunk(late)));
         }
