@@ -1,9 +1,11 @@
 //! The console in a browser, as staff and operators use it.
 
+mod entities;
 mod orders;
 mod runs;
 mod stock;
 mod tokens;
+mod unknown_outcomes;
 mod upkeep;
 mod work;
 mod work_lists;

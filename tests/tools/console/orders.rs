@@ -45,7 +45,7 @@ pub(super) async fn act(node: &Node, id: &str, action: &str, body: Value) {
 }
 
 /// The minor units of the order's `returns`, `cancellations` or `refunds`.
-async fn amounts(node: &Node, id: &str, list: &str) -> Vec<i64> {
+pub(super) async fn amounts(node: &Node, id: &str, list: &str) -> Vec<i64> {
     let order = node.http_get(&format!("/v1/orders/{id}")).await.json();
     let amount = |back: &Value| back.get("refund").unwrap_or(&back["amount"])["amount"].as_i64().expect("an amount");
     order[list].as_array().expect("a list").iter().map(amount).collect()

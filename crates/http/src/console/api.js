@@ -1,7 +1,7 @@
 // Requests to this node. Every route is written with its method, as one string, and tests compare it with the API's description.
 
 /* global h, isLimited, STAND_INS */
-/* exported attempt, call, change, download, follow, isRefusal, randomKey, readClusterEvents, TOKEN, Unanswered */
+/* exported attempt, call, download, follow, readClusterEvents, Refused, TOKEN, Unanswered */
 
 // Longer than a node takes to say that there is no quorum.
 const TIMEOUT_MS = 8000;
@@ -74,36 +74,6 @@ async function download(route, query, name) {
   const url = URL.createObjectURL(await call(route, { query, isDownload: true }));
   h("a", { href: url, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(url), FILE_TIMEOUT_MS);
-}
-
-const openKeys = new Map();
-
-/** True if the node has refused a change. After any other error, the change may have been made. */
-const isRefusal = (error) => error instanceof Refused && error.status < 500;
-
-/**
- * Sends a change. It has the same idempotency key until there is an answer, so a repeated click after a lost answer
- * does not do it twice. The same change to another version of the resource is a new change.
- */
-async function change(route, { id, body, headers = {} }) {
-  const name = JSON.stringify([route, id, body, headers["if-match"]]);
-  const key = openKeys.get(name) ?? randomKey();
-  openKeys.set(name, key);
-  try {
-    const answer = await call(route, { id, body, headers: { ...headers, "idempotency-key": key } });
-    openKeys.delete(name);
-    return answer;
-  } catch (error) {
-    if (isRefusal(error)) openKeys.delete(name);
-    else error.message += " It may have been done. You can safely try again.";
-    throw error;
-  }
-}
-
-/** `crypto.randomUUID` exists only with TLS. */
-function randomKey() {
-  const bytes = crypto.getRandomValues(new Uint8Array(16));
-  return "console-" + Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
 /**

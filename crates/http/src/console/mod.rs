@@ -9,7 +9,7 @@
 //! functions of the scripts here. Each has a scope of its own, so their names do not collide:
 //!
 //! ```text
-//! dom ─ api ─ app ─ lists ─ charts ─ attention ─ scopes ─ { … } ─ { … } ─ cluster ─ supervision ─ start()
+//! dom ─ api ─ changes ─ app ─ lists ─ charts ─ attention ─ scopes ─ { … } ─ { … } ─ cluster ─ supervision ─ entities ─ start()
 //! ```
 
 use crate::{
@@ -31,15 +31,17 @@ use serde_json::json;
 const PAGE: &str = include_str!("page.html");
 const STYLE: &str = include_str!("style.css");
 /// The scripts before those of an app.
-const FRAME: [&str; 6] = [
+const FRAME: [&str; 7] = [
     include_str!("dom.js"),
     include_str!("api.js"),
+    include_str!("changes.js"),
     include_str!("app.js"),
     include_str!("lists.js"),
     include_str!("charts.js"),
     include_str!("attention.js"),
 ];
-const OPERATORS: &str = concat!(include_str!("cluster.js"), include_str!("supervision.js"));
+const OPERATORS: &str =
+    concat!(include_str!("cluster.js"), include_str!("supervision.js"), include_str!("entities.js"));
 /// It knows the pages of tasks, runs and documents, as the scopes themselves do.
 const SCOPES: &str = include_str!("scopes.js");
 

@@ -3,9 +3,9 @@
 // - The server computes each refund in a dry run.
 // - The request holds only for the version of the order that the dialog shows. After a change to the order, the dialog
 //   shows the new facts and waits for another confirmation.
-// - After a lost answer, the dialog can only send the same request again.
+// - While the outcome of its request is unknown, the dialog keeps showing that request.
 
-/* global ask, call, change, h, isRefusal, notify, words */
+/* global ask, call, change, h, notify, words */
 /* exported OrderDialog */
 
 const ORDER_CHANGED = "The order has changed, so nothing was done. Check the new facts, then confirm again.";
@@ -26,7 +26,7 @@ class OrderDialog {
   #form = null;
   /** The latest dry run: `{name, finished}`, and then `after` or `error`. */
   #dryRun = null;
-  /** The plan of a request that has no answer yet. */
+  /** The plan of a request whose outcome is not known yet. */
   #sent = null;
 
   constructor(order, action) {
@@ -51,7 +51,7 @@ class OrderDialog {
 
   #fields() {
     const { isPossible, fields } = this.#action;
-    return h("div", { class: "fields", inert: this.#sent !== null }, isPossible(this.#order) && fields(this.#order, this.#form));
+    return h("div", { class: "fields" }, isPossible(this.#order) && fields(this.#order, this.#form));
   }
 
   /** The request and its announcement, as `{body, text, confirm}`, or the `obstacle` to sending one. */
@@ -117,11 +117,9 @@ class OrderDialog {
   async #send(plan) {
     const { id, version } = this.#order;
     this.#sent = plan;
-    this.#dialog.redraw(this.#fields());
     try {
       await change(this.#action.route, { id: [id, this.#action.partId], body: plan.body, headers: { prefer: "wait=5", "if-match": `"${version}"` } });
     } catch (error) {
-      if (!isRefusal(error)) throw error;
       this.#sent = null;
       this.#dialog.redraw(this.#fields());
       if (error.status !== 412) throw error;
