@@ -52,6 +52,9 @@ async fn a_run_that_nothing_is_wrong_with_ends_with_0_and_both_reports() {
         assert!(verdict["checked"].as_u64() >= Some(3), "{verdict}");
         assert!(out.contains(&format!("✓ {invariant}")) && page.contains(invariant), "{out}");
     }
+    // The first write to each node has a condition that fails.
+    let refused = verdicts.iter().find(|verdict| verdict["invariant"] == "refused-writes-absent").expect("a verdict");
+    assert!(refused["checked"].as_u64() > Some(0), "{refused}");
     assert!(out.ends_with(&format!("\nthe run passed: all {} checks hold\n", verdicts.len())), "{out}");
 }
 

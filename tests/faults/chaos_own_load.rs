@@ -102,6 +102,17 @@ async fn load_that_writes_nothing_is_inconclusive() {
 }
 
 #[tokio::test]
+async fn write_that_is_listed_as_refused_but_exists_fails_the_run() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let paths = "/v1/documents/notes/1 /v1/documents/notes/2 /v1/mistyped/3";
+    let load = format!("{WRITE}; printf '%s\\n' {paths} >> \"$CHAOS_REFUSED_FILE\"");
+    let (code, said) = ended(chaos(dir.path(), "faults = []", &["--load", &load])).await;
+    assert_eq!(code, Some(1), "{said}");
+    assert!(said.contains("violated: refused-writes-absent: /v1/documents/notes/1 exists"), "{said}");
+    assert!(said.contains(r#"1 violations, 2 checked; not checked: "/v1/mistyped/3" cannot be looked up"#), "{said}");
+}
+
+#[tokio::test]
 async fn missing_commands_are_named_and_no_fault_begins() {
     let dir = tempfile::tempdir().expect("a directory");
     let plan = "load = \"no-such-load\"\ncheck = \"./plan.toml\"";

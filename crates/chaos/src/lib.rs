@@ -20,6 +20,7 @@
 //! | `growth`, `layouts` | the planned moves to more shards, and the sets of shards before and after them |
 //! | `feed` | a consumer that follows the feed of changes through the faults |
 //! | `work` | a light load of tasks, workflows and documents |
+//! | `refused` | the writes whose answer said that nothing happened, and their lookup after the run |
 //! | `commands`, `script` | the user's load, worker and check: their options, and their processes |
 //! | `meter`, `backlog` | the writes of the user's load, and the work that is left for the user's worker |
 //! | `final_round` | reads the final state through each node while it owns its shards |
@@ -48,6 +49,7 @@ pub mod overload;
 pub mod plan;
 pub mod progress;
 mod quiet;
+mod refused;
 pub mod report;
 mod run;
 pub mod scenario;

@@ -257,7 +257,7 @@ impl Run {
             overloads,
             overloaded: Mutex::default(),
             worker_kills: std::mem::take(&mut commands.worker_kills),
-            scripts: Scripts::new(commands, &cluster.urls()),
+            scripts: Scripts::new(commands, &cluster),
             cluster,
             network,
             gateway,

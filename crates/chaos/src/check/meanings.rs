@@ -20,6 +20,7 @@ pub fn of(invariant: &str) -> Option<&'static str> {
         "moves-complete" => "Each planned move to more shards was complete in time.",
         "overload-responses-true" => "Each served request of an overload took effect, and no refused one did.",
         "acknowledged-writes-kept" => "Every node shows every write that was acknowledged.",
+        "refused-writes-absent" => "No write exists whose final answer said that nothing happened.",
         "receipts-confirmed" => "A majority of the replicas has the log entry that each receipt names.",
         "linearizable" => "One order of the reads and writes of each tested SKU explains all responses.",
         "stock-conserved" => "The sums of every SKU are consistent, and no adjustment happened twice.",

@@ -27,6 +27,7 @@ pub mod observe;
 pub(crate) mod owned_reads;
 mod owners;
 mod receipts;
+pub(crate) mod refused;
 pub(crate) mod repairs;
 mod replicas;
 pub mod responses;

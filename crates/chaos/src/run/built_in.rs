@@ -6,6 +6,7 @@ use crate::{
     feed::Follower,
     final_round,
     load::{self, Workload},
+    refused,
     report::Totals,
     work,
 };
@@ -28,6 +29,7 @@ impl Run {
             started,
         });
         let work = work::Clients::start(&urls, plan.recover_within).map_err(Error::Environment)?;
+        let writers = refused::Writers::start(&urls).map_err(|error| Error::Environment(error.to_string()))?;
         let first_order = async {
             // On a slow machine, the faults could otherwise keep the load from ever setting its stock.
             if has_orders {
@@ -35,7 +37,8 @@ impl Run {
             }
         };
         let (timeline, moves) = self.under_load(Box::pin(first_order), &|| load.sample(), started).await?;
-        let (history, work_verdicts) = futures::future::join(load.stop(), work.finish()).await;
+        let (history, work_verdicts, mut refused) = tokio::join!(load.stop(), work.finish(), writers.finish());
+        refused.extend(check::refused::paths(&history));
         let consumer = follower.stop().await.map_err(Error::Environment)?;
         self.wait_until_idle().await;
         // 1.5 times the recovery limit: 90 s by default.
@@ -46,6 +49,7 @@ impl Run {
         let mut verdicts = check::judge(&history, &seen, ledger.as_ref());
         verdicts.push(check::feed::judge(&history, &seen, &readings));
         verdicts.extend(work_verdicts);
+        verdicts.extend(self.judge_refused(refused).await);
         verdicts.extend(self.judge_overloads().await);
         self.note("reading through each node as the owner of its shards");
         let turns = final_round::run(&self.cluster, &seen, plan.recover_within).await;

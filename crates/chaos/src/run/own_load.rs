@@ -54,6 +54,7 @@ impl Run {
         self.wait_until_idle().await;
         let history = watch.stop().await;
         let seen = check::observe::observe(&history, &urls, self.settings.plan.recover_within).await;
+        let refused = self.judge_refused(Vec::new()).await;
         self.run_check().await;
 
         // A flood writes, too, and so may a worker at each start.
@@ -66,6 +67,7 @@ impl Run {
             check::app::judge_invariants(&evidence),
             check::app::judge_dead_letters(dead_letters),
         ];
+        verdicts.extend(refused);
         verdicts.extend(check::judge_nodes(&history, &seen));
         verdicts.extend(self.judge_overloads().await);
         verdicts.push(check::repairs::judge(&evidence));

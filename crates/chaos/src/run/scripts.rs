@@ -2,12 +2,15 @@
 
 use super::{Planned, Run};
 use crate::{
+    cluster::Cluster,
     commands::{Commands, KILL_WORKER, WorkerKill},
     faults::{Stage, Trouble},
+    refused,
     script::{self, Script},
     verdict::Verdict,
 };
 use std::{
+    path::PathBuf,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -23,17 +26,24 @@ pub(super) struct Scripts {
     pub load: Option<Script>,
     pub worker: Option<Arc<Script>>,
     check: Option<Script>,
+    /// The commands list their refused writes here.
+    refused_file: PathBuf,
     /// Cancelled when the load or the worker has failed. No further fault begins then.
     pub failed: CancellationToken,
 }
 
 impl Scripts {
-    pub fn new(commands: Commands, urls: &[String]) -> Self {
-        let script = |role, command: Option<String>| command.map(|command| Script::new(role, command, urls));
+    pub fn new(commands: Commands, cluster: &Cluster) -> Self {
+        let urls = cluster.urls();
+        let refused_file = cluster.dir().join("refused.txt");
+        let script = |role, command: Option<String>| {
+            command.map(|command| Script::new(role, command, &urls, refused_file.clone()))
+        };
         Self {
             load: script(script::LOAD, commands.load),
             worker: script(script::WORKER, commands.worker).map(Arc::new),
             check: script(script::CHECK, commands.check),
+            refused_file,
             failed: CancellationToken::new(),
         }
     }
@@ -92,6 +102,12 @@ impl Run {
         {
             load.fail_with(status);
         }
+    }
+
+    /// Looks up these refused writes, and those that the commands have listed. Call it when the cluster is idle.
+    pub(super) async fn judge_refused(&self, paths: Vec<String>) -> Option<Verdict> {
+        let within = self.settings.plan.recover_within;
+        refused::check(paths, &self.scripts.refused_file, &self.cluster.urls(), within).await
     }
 
     /// Runs the check, if there is one.

@@ -7,6 +7,7 @@ mod processes;
 
 use crate::{
     local::{POLL, describe},
+    refused,
     verdict::{CommandRecord, Verdict},
 };
 use output::Output;
@@ -15,6 +16,7 @@ use processes::Processes;
 use rustix::process::Signal;
 use std::{
     os::unix::process::ExitStatusExt as _,
+    path::PathBuf,
     process::{Command, ExitStatus},
     time::{Duration, Instant},
 };
@@ -38,6 +40,8 @@ pub struct Script {
     command: String,
     /// The value of `QUORATE_URL`.
     urls: String,
+    /// The file in which it may list refused writes.
+    refused_file: PathBuf,
     /// The output of all its starts.
     output: Output,
     processes: Mutex<Option<Processes>>,
@@ -47,11 +51,12 @@ pub struct Script {
 
 impl Script {
     /// A script that has not been started.
-    pub fn new(role: Role, command: String, urls: &[String]) -> Self {
+    pub fn new(role: Role, command: String, urls: &[String], refused_file: PathBuf) -> Self {
         Self {
             role,
             command,
             urls: urls.join(","),
+            refused_file,
             output: Output::default(),
             processes: Mutex::default(),
             failure: Mutex::default(),
@@ -68,6 +73,7 @@ impl Script {
         shell.arg("-c").arg(format!("{prefix}{}", self.command));
         // The caller's token is for another cluster. These nodes need none.
         shell.env("QUORATE_URL", &self.urls).env_remove("QUORATE_TOKEN");
+        shell.env(refused::FILE_VARIABLE, &self.refused_file);
         // Python loses its buffered output at SIGTERM.
         shell.env("PYTHONUNBUFFERED", "1");
         match self.output.collect().and_then(|output| Processes::start(shell, output)) {

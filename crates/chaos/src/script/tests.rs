@@ -4,7 +4,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Starts the command, and waits until it has printed a line.
 async fn started(command: &str) -> Script {
-    let script = Script::new(LOAD, command.to_owned(), &["http://a".into(), "http://b".into()]);
+    let script = Script::new(LOAD, command.to_owned(), &["http://a".into(), "http://b".into()], PathBuf::new());
     script.start();
     assert!(script.wait(PATIENCE, |script| script.output.text().contains('\n')).await, "{command}");
     script
