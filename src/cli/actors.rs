@@ -4,9 +4,10 @@ use super::{
     Failure,
     args::List,
     jobs::{shortened, show_page, with_more},
-    operator::{client, list, post, text},
+    operator::{client, list, text},
     output,
     table::Table,
+    write::Key,
 };
 use quorate_client::node::segment;
 use serde_json::Value;
@@ -29,6 +30,8 @@ pub(super) struct Actors {
     #[arg(long)]
     failed: bool,
     #[command(flatten)]
+    key: Key,
+    #[command(flatten)]
     list: List,
 }
 
@@ -44,7 +47,7 @@ pub(super) async fn run(args: &Actors) -> Result<(), Failure> {
     };
     let operator = &args.list.operator;
     let path = format!("/admin/v1/actors/{}/{}/restart", segment(name), segment(id));
-    let answer = post(&client(&operator.target).await?, &path).await?;
+    let answer = args.key.post(&client(&operator.target).await?, &path, None).await?;
     if operator.json {
         output::answer(&answer.to_string())
     } else {

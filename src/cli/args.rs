@@ -1,6 +1,6 @@
 //! The arguments of the commands that every program has. The doc comments of commands and flags are the help text.
 
-use super::{Failure, credentials::Credentials};
+use super::{Failure, credentials::Credentials, write::Key};
 use crate::config::Override;
 use clap::{ArgAction, ArgMatches, Subcommand};
 use std::{path::PathBuf, time::Duration};
@@ -36,8 +36,8 @@ pub(super) enum Command {
     Shards(Operator),
     /// Move the cluster to more shards while it runs, so that more nodes can share the work
     Grow(super::grow::Grow),
-    /// Show one entity (its owner, version and state), stop it, or resume it
-    Entity(Entity),
+    /// List the entities of a type, show one with its history, send it a command, or stop it
+    Entity(super::entity::Entity),
     /// List the hosted actors, the consumers and the entities that have failed, or restart an actor
     Actors(super::actors::Actors),
     /// List the entities' jobs that have not ended (not the tasks of queues)
@@ -220,6 +220,8 @@ Waits until the node has left. --timeout limits each request, not this wait. A n
 command only at a loopback address, so run it on that node, or run `quorate remove NAME` on another member.")]
 pub(super) struct Leave {
     #[command(flatten)]
+    pub key: Key,
+    #[command(flatten)]
     pub operator: Operator,
 }
 
@@ -232,29 +234,7 @@ pub(super) struct Remove {
     #[arg(value_name = "NODE")]
     pub name: String,
     #[command(flatten)]
-    pub operator: Operator,
-}
-
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-  quorate entity TYPE ID           from the owner of its shard
-  quorate entity TYPE ID --local   this node's replica: may lag, works without a quorum
-  quorate entity TYPE ID --stop    it accepts no commands until --resume")]
-pub(super) struct Entity {
-    /// Its type, as in `order`
-    #[arg(value_name = "TYPE")]
-    pub entity_type: String,
-    /// Its id
-    pub id: String,
-    /// Read the local replica of the node at --url
-    #[arg(long)]
-    pub local: bool,
-    /// Reject all commands to the entity until it is resumed
-    #[arg(long, conflicts_with_all = ["local", "resume"])]
-    pub stop: bool,
-    /// Accept commands again after `--stop`
-    #[arg(long, conflicts_with = "local")]
-    pub resume: bool,
+    pub key: Key,
     #[command(flatten)]
     pub operator: Operator,
 }
@@ -332,6 +312,8 @@ pub(super) struct Letters {
     /// Ids from `quorate dead-letters list`, as in `dl_3_17`; they are processed one after the other
     #[arg(value_name = "ID", required = true)]
     pub ids: Vec<String>,
+    #[command(flatten)]
+    pub key: Key,
     #[command(flatten)]
     pub operator: Operator,
 }

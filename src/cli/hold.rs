@@ -3,8 +3,9 @@
 use super::{
     Failure,
     args::{Hold, Target},
-    operator::{accept, client, failure, list, text},
+    operator::{client, list, text},
     output,
+    write::{self, REPEAT},
 };
 use hyper::Method;
 use quorate_telemetry::__private::program;
@@ -17,7 +18,7 @@ pub(super) async fn run(args: &Hold) -> Result<(), Failure> {
     let client = client(&Target { timeout: target.timeout.saturating_add(args.wait), ..target.clone() }).await?;
     let body = json!({"held": !args.off, "wait": format!("{}ms", args.wait.as_millis())});
     let response = client.send(Method::PUT, HOLD, &[], Some(body.to_string())).await;
-    let answer = accept(&client.url(), HOLD, &response.map_err(|error| failure(&error))?)?;
+    let answer = write::conclude_single(&client, HOLD, &response, REPEAT)?;
     output::answer(&if args.operator.json { answer.to_string() } else { render(&answer) })
 }
 

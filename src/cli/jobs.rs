@@ -3,7 +3,7 @@
 use super::{
     Failure,
     args::{DeadLettersCommand, Letters, List},
-    operator::{ask, client, get, list, post, text},
+    operator::{ask, client, get, list, text},
     output,
     table::Table,
 };
@@ -64,8 +64,8 @@ async fn show(args: &Letters) -> Result<(), Failure> {
 /// Processes the letters one after the other. Stops at the first failure.
 async fn resolve(args: &Letters, action: &str) -> Result<(), Failure> {
     let client = client(&args.operator.target).await?;
-    for id in &args.ids {
-        let answer = post(&client, &format!("{LETTERS}/{}/{action}", http::segment(id))).await?;
+    for (number, id) in args.ids.iter().enumerate() {
+        let answer = args.key.post_part(number, &client, &format!("{LETTERS}/{}/{action}", http::segment(id))).await?;
         match args.operator.json {
             true => output::answer(&answer.to_string())?,
             false => output::answer(&format!("{} {}", text(&answer["id"]), text(&answer["resolution"])))?,

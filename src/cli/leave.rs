@@ -3,8 +3,9 @@
 use super::{
     Failure,
     args::{Leave, Operator, Remove, Target},
-    operator::{ask, client, list, post, text},
+    operator::{ask, client, list, text},
     output,
+    write::Key,
 };
 use quorate_client::node as http;
 use serde_json::Value;
@@ -24,17 +25,17 @@ pub(super) async fn leave(args: &Leave) -> Result<(), Failure> {
         ));
     }
     let status = ask(&args.operator.target, "/admin/v1/status").await?;
-    go(&text(&status["name"]), &args.operator).await
+    go(&text(&status["name"]), &args.key, &args.operator).await
 }
 
 /// `quorate remove NODE`
 pub(super) async fn remove(args: &Remove) -> Result<(), Failure> {
-    go(&args.name, &args.operator).await
+    go(&args.name, &args.key, &args.operator).await
 }
 
 /// Requests the removal, then waits until no member that answers lists the node any more. The node that got the
 /// request may be the one that leaves, so a missing answer from it means nothing.
-async fn go(name: &str, operator: &Operator) -> Result<(), Failure> {
+async fn go(name: &str, key: &Key, operator: &Operator) -> Result<(), Failure> {
     let target = &Target { url: client(&operator.target).await?.url(), ..operator.target.clone() };
     let mut asked = vec![target.clone()];
     let members = ask(target, MEMBERS).await?;
@@ -42,7 +43,7 @@ async fn go(name: &str, operator: &Operator) -> Result<(), Failure> {
         let url = http::member_url(&target.url, member["http"].as_str()?).ok()?;
         Some(Target { url, ..target.clone() })
     }));
-    post(&client(target).await?, &format!("{MEMBERS}/{}/leave", http::segment(name))).await?;
+    key.post(&client(target).await?, &format!("{MEMBERS}/{}/leave", http::segment(name)), None).await?;
     output::note(&format!("{name} is leaving; waiting until its replicas are on other nodes"));
     let mut silent = 0;
     while silent < SILENT_ROUNDS_MAX {

@@ -31,6 +31,7 @@ mod chaos;
 mod config;
 mod credentials;
 mod dev;
+mod entity;
 mod failure;
 mod grow;
 mod help;
@@ -53,6 +54,7 @@ mod table;
 mod target;
 mod tokens;
 mod verify;
+mod write;
 
 use crate::signals;
 use args::Command;
@@ -112,7 +114,7 @@ fn run_general(program: Program, command: Command) -> Result<(), Failure> {
         Command::Leave(args) => block_on(&single_threaded()?, leave::leave(&args)),
         Command::Remove(args) => block_on(&single_threaded()?, leave::remove(&args)),
         Command::Shards(args) => block_on(&single_threaded()?, operator::shards(&args)),
-        Command::Entity(args) => block_on(&single_threaded()?, operator::entity(&args)),
+        Command::Entity(args) => block_on(&single_threaded()?, entity::run(&args)),
         Command::Actors(args) => block_on(&single_threaded()?, actors::run(&args)),
         Command::Jobs(args) => block_on(&single_threaded()?, jobs::jobs(&args)),
         Command::DeadLetters(args) => block_on(&single_threaded()?, jobs::dead_letters(&args.command)),

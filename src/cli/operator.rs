@@ -8,11 +8,10 @@ pub(super) use self::upkeep::blocked_work;
 pub(super) use super::target::client;
 use super::{
     Failure,
-    args::{Entity, Operator, Target},
+    args::{Operator, Target},
     grow, hold, output, replicas,
     table::Table,
 };
-use hyper::Method;
 use quorate_client::{
     node as http,
     node::{Client, Response},
@@ -124,35 +123,12 @@ pub(super) async fn shards(args: &Operator) -> Result<(), Failure> {
     output::answer(&render_shards(&answer, &names(&members)))
 }
 
-/// `quorate entity TYPE ID`
-pub(super) async fn entity(args: &Entity) -> Result<(), Failure> {
-    let path = format!("/admin/v1/entities/{}/{}", http::segment(&args.entity_type), http::segment(&args.id));
-    let client = client(&args.operator.target).await?;
-    let answer = match (args.stop, args.resume) {
-        (true, _) => post(&client, &format!("{path}/stop")).await?,
-        (_, true) => post(&client, &format!("{path}/resume")).await?,
-        _ if args.local => get(&client, &format!("{path}?consistency=local")).await?,
-        _ => get(&client, &path).await?,
-    };
-    if args.operator.json {
-        return output::answer(&answer.to_string());
-    }
-    output::answer(&format!("{answer:#}"))
-}
-
 pub(super) async fn ask(target: &Target, path: &str) -> Result<Value, Failure> {
     get(&client(target).await?, path).await
 }
 
 pub(super) async fn get(client: &Client, path: &str) -> Result<Value, Failure> {
     let response = client.get(path).await.map_err(|error| failure(&error))?;
-    accept(&client.url(), path, &response)
-}
-
-/// Sends a POST without a body, with a new idempotency key.
-pub(super) async fn post(client: &Client, path: &str) -> Result<Value, Failure> {
-    let sent = client.send(Method::POST, path, &[("idempotency-key", &new_key())], None).await;
-    let response = sent.map_err(|error| failure(&error))?;
     accept(&client.url(), path, &response)
 }
 

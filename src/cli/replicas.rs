@@ -3,9 +3,10 @@
 use super::{
     Failure,
     args::{Operator, Refill},
-    operator::{accept, client, failure, get, list, text},
+    operator::{client, get, list, text},
     output,
     table::Table,
+    write,
 };
 use hyper::Method;
 use quorate_client::node::Client;
@@ -26,7 +27,8 @@ pub(super) async fn show(args: &Operator) -> Result<(), Failure> {
 pub(super) async fn refill(args: &Refill) -> Result<(), Failure> {
     let (client, path) = (client(&args.operator.target).await?, format!("{REPLICAS}/{}/refill", args.shard));
     let response = client.send(Method::PUT, &path, &[], Some(json!({"node": args.node}).to_string())).await;
-    let answer = accept(&client.url(), &path, &response.map_err(|error| failure(&error))?)?;
+    let advice = format!("`{} replicas` shows whether the replica is barred", program::name());
+    let answer = write::conclude_single(&client, &path, &response, &advice)?;
     output::answer(&match args.operator.json {
         true => answer.to_string(),
         false => format!(

@@ -3,9 +3,10 @@
 use super::{
     Failure,
     args::Operator,
-    operator::{accept, ask, client, failure, get, list, new_key, text},
+    operator::{ask, client, get, list, text},
     output,
     table::Table,
+    write::{self, REPEAT},
 };
 use hyper::Method;
 use quorate_client::node::Client;
@@ -74,7 +75,9 @@ pub(super) async fn run(args: &Tokens) -> Result<(), Failure> {
             let token = new_secret();
             let body = json!({"role": role, "scopes": only, "sha256": token_hash(token.as_bytes())});
             let path = path_of(name)?;
-            let mut answer = send(&client(&operator.target).await?, Method::PUT, &path, Some(body.to_string())).await?;
+            let client = client(&operator.target).await?;
+            let advice = "if `tokens list` shows a new token of this name, revoke it; then repeat the command";
+            let mut answer = write::send(&client, Method::PUT, &path, Some(body.to_string()), advice).await?;
             if operator.json {
                 answer["token"] = token.into();
                 return output::answer(&answer.to_string());
@@ -88,7 +91,7 @@ pub(super) async fn run(args: &Tokens) -> Result<(), Failure> {
         }
         Command::Revoke { name, operator } => {
             let path = path_of(name)?;
-            let answer = send(&client(&operator.target).await?, Method::DELETE, &path, None).await?;
+            let answer = write::send(&client(&operator.target).await?, Method::DELETE, &path, None, REPEAT).await?;
             output::answer(&if operator.json { answer.to_string() } else { format!("the token `{name}` is revoked") })
         }
         Command::Resume { name: Some(name), operator, .. } => {
@@ -127,18 +130,13 @@ async fn resume_all(operator: &Operator) -> Result<(), Failure> {
 }
 
 async fn resume(client: &Client, name: &str) -> Result<Value, Failure> {
-    send(client, Method::DELETE, &format!("{}/suspension", path_of(name)?), None).await
+    write::send(client, Method::DELETE, &format!("{}/suspension", path_of(name)?), None, REPEAT).await
 }
 
 fn path_of(name: &str) -> Result<String, Failure> {
     // The message does not quote the name, which may be a token by mistake.
     check_token_name(name).map_err(|fix| Failure::usage(format!("that is not the name of a token; {fix}")))?;
     Ok(format!("{TOKENS}/{name}"))
-}
-
-async fn send(client: &Client, method: Method, path: &str, body: Option<String>) -> Result<Value, Failure> {
-    let sent = client.send(method, path, &[("idempotency-key", &new_key())], body).await;
-    accept(&client.url(), path, &sent.map_err(|error| failure(&error))?)
 }
 
 fn scope(text: &str) -> Result<String, &'static str> {

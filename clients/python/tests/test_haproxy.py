@@ -100,6 +100,7 @@ def test_a_call_with_a_key_has_an_unknown_outcome_if_its_node_dies_and_the_next_
     assert isinstance(error, grpc.RpcError)
     assert error.code() == grpc.StatusCode.DEADLINE_EXCEEDED
     assert dict(error.trailing_metadata())["x-error-code"] == "outcome-unknown"
+    assert dict(error.trailing_metadata())["idempotency-key"] == "k1"
 
 
 def test_a_watch_of_the_health_outlasts_the_timeouts(tmp_path: Path) -> None:

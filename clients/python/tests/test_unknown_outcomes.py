@@ -1,6 +1,7 @@
-"""A write that may have taken effect is never reported as refused, by the client or by HAProxy. Needs `haproxy`.
+"""A write that may have taken effect is never reported as refused, by the client, a command or HAProxy.
 
-A real node takes the writes. A relay before it loses answers and refuses requests in a given order.
+It needs `haproxy`. A real node takes the writes. A relay before it loses answers and refuses requests in a given
+order.
 """
 
 from __future__ import annotations
@@ -9,6 +10,8 @@ import asyncio
 import contextlib
 import http.server
 import json
+import re
+import subprocess
 import threading
 import uuid
 from collections.abc import Callable, Iterator
@@ -18,7 +21,7 @@ from typing import Any
 import httpx
 import pytest
 
-from conftest import free_ports
+from conftest import BINARY, free_ports
 from quorate_client import (
     ConflictError,
     NodesUnreachableError,
@@ -26,6 +29,7 @@ from quorate_client import (
     Quorate,
     UnavailableError,
 )
+from quorate_client.tasks.unanswered import Unanswered
 from quorate_client.transport import direct
 from quorate_client.transport.batches import ITEMS_MAX
 from single_node import Node, node
@@ -36,6 +40,7 @@ LATE, BROKEN, FAILED = (504, "outcome-unknown"), (502, None), (500, "internal")
 """The node gets the request, but the client gets this status and code."""
 NO_QUORUM, OVERLOADED, DISK_FULL = (503, "no-quorum"), (429, "overloaded"), (507, "disk-full")
 REFUSALS = [NO_QUORUM, OVERLOADED, DISK_FULL, (401, "unauthorized"), (403, "forbidden"), (408, "request-timeout")]
+OF_THE_PRESENT = [(409, "stopped"), (409, "frozen"), (404, "route-not-found"), (500, "entity-failed")]
 
 Step = str | tuple[int, str | None]
 
@@ -50,6 +55,7 @@ class Relay(http.server.ThreadingHTTPServer):
         self.address = f"127.0.0.1:{self.server_port}"
         self.steps: list[Step] = [PASS]
         self.is_at_last_step = False
+        self.was_replayed = False
 
     def play(self, *steps: Step) -> None:
         self.steps = list(steps)
@@ -71,6 +77,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             url = f"http://{self.server.behind.address}{self.path}"
             answer = self.server.client.request(self.command, url, content=body, headers=headers)
         if step == PASS:
+            self.server.was_replayed = "idempotent-replayed" in answer.headers
             self.answer(answer.status_code, answer.content, answer.headers.get("etag", ""))
         elif step == LOSE_AND_STOP:
             self.server.shutdown()
@@ -247,10 +254,67 @@ def test_key_of_enqueue_all_sends_only_the_rest(relay, app, real, name, last):
     assert real.queues.get(name)["counts"]["queued"] == len(calls)
 
 
-async def test_tasks_that_share_a_refused_request_are_unknown_and_have_no_key(relay, app, name):
+@pytest.mark.parametrize("steps", [[LOSE, NO_QUORUM], [OVERLOADED]], ids=str)
+async def test_keys_repeat_tasks_that_shared_a_request_once(relay, app, behind, name, steps):
+    task = app.task(name="mail", queue=name)(lambda number: None)
+    task.on_failure(lambda: None)
+    relay.play(*steps)
+    errors = await asyncio.gather(*(task.delay(number) for number in range(3)), return_exceptions=True)
+    assert [type(error) for error in errors] == [OutcomeUnknownError] * 3
+    again = [task.with_options(idempotency_key=error.idempotency_key) for error in errors]
+
+    relay.play((401, "unauthorized"))
+    with pytest.raises(OutcomeUnknownError) as raised:
+        await again[0].delay(0)
+    assert raised.value.idempotency_key == errors[0].idempotency_key
+    relay.play(PASS)
+    with pytest.raises(ValueError, match="other arguments"):
+        await again[0].delay(1)
+    for number in (2, 0, 1, 2):
+        sent = await again[number].delay(number)
+        assert (await app.tasks.get(sent.id))["payload"]["args"] == [number]
+    assert (await app.queues.get(name))["counts"]["queued"] == 3
+
+
+def test_key_of_a_forgotten_shared_request_is_refused():
+    task = b'{"payload":{}}'
+    kept = Unanswered(bytes_max=3 * len(task))
+    old, new = kept.keep("old", [task] * 2), kept.keep("new", [task] * 2)
+    assert kept.find(new[1], task) == ("new", [task] * 2, 1)
+    with pytest.raises(ValueError, match="stays unknown"):
+        kept.find(old[0], task)
+
+
+def run_command(relay: Relay, *arguments: str) -> subprocess.CompletedProcess[str]:
+    command = [BINARY, *arguments, "--url", f"http://{relay.address}"]
+    return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+
+
+@pytest.mark.parametrize("first", [LOSE, LATE, BROKEN], ids=str)
+def test_command_names_the_key_that_repeats_it_once(relay, real, name, first):
+    real.queues.put(name)
+    relay.play(NO_QUORUM)
+    assert "may have been made" not in run_command(relay, "queues", "purge", name).stderr
+    relay.play(first)
+    unknown = run_command(relay, "queues", "purge", name)
+    (flag,) = re.findall(r"may have been made: repeat the command with (--idempotency-key=\S+)", unknown.stderr)
+    assert unknown.returncode == 3
+
     relay.play(OVERLOADED)
-    errors = await asyncio.gather(*(app.send_task("mail", queue=name) for _ in range(2)), return_exceptions=True)
-    assert [(type(error), error.idempotency_key) for error in errors] == [(OutcomeUnknownError, None)] * 2
+    refused = run_command(relay, "queues", "purge", name, flag)
+    assert (refused.returncode, flag in refused.stderr) == (3, True), refused.stderr
+    relay.play(PASS)
+    repeated = run_command(relay, "queues", "purge", name, flag)
+    assert repeated.returncode == 0, repeated.stderr
+    assert relay.was_replayed
+
+
+def test_import_does_not_call_a_document_left_out_that_may_be_stored(relay, real, name, tmp_path):
+    (tmp_path / "carts.jsonl").write_text('{"_id": "a", "mugs": 1}\n')
+    relay.play(PASS, LOSE, (409, "stopped"))
+    ended = run_command(relay, "documents", "import", name, str(tmp_path / "carts.jsonl"))
+    assert (ended.returncode, "may have been made" in ended.stderr) == (3, True), ended.stderr
+    assert real.documents.get(name, "a") == {"mugs": 1}
 
 
 def test_refused_batch_may_be_partly_done(relay, app):
@@ -304,6 +368,7 @@ def post(client: httpx.Client, address: str, name: str, *, has_key: bool = True)
     "steps",
     [
         *([first, refusal] for first in (LATE, LOSE) for refusal in REFUSALS),
+        *([LOSE, refusal] for refusal in OF_THE_PRESENT),
         [NO_QUORUM, LOSE, NO_QUORUM],
         [LOSE_AND_STOP],
     ],
@@ -317,7 +382,13 @@ def test_haproxy_answers_504_for_a_refusal_after_an_unknown_outcome(relay, balan
     assert_key_repeats_it(real, name, name)
 
 
-@pytest.mark.parametrize("refusal", REFUSALS, ids=str)
+def test_haproxy_passes_on_a_verdict_after_an_unknown_outcome(relay, balancer, client, name):
+    relay.play(LOSE, (409, "out-of-stock"))
+    response = post(client, balancer, name)
+    assert (response.status_code, response.json()["code"]) == (409, "out-of-stock")
+
+
+@pytest.mark.parametrize("refusal", [*REFUSALS, (409, "stopped")], ids=str)
 def test_haproxy_passes_on_a_refusal_of_all_attempts(relay, balancer, client, name, refusal):
     relay.play(refusal)
     response = post(client, balancer, name)

@@ -4,16 +4,18 @@ use crate::gateway;
 use axum::{
     body::Body,
     extract::{Request, State},
-    http::HeaderMap,
+    http::{HeaderMap, StatusCode},
     middleware::Next,
     response::Response,
 };
 use quorate_http::body::Limits;
 use std::time::Duration;
-use tonic::Status;
+
+const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
 pub async fn apply(State(limits): State<Limits>, request: Request, next: Next) -> Response {
     let timeout = timeout(request.headers());
+    let key = request.headers().get(IDEMPOTENCY_KEY).cloned();
     let answered = async {
         let (head, body) = request.into_parts();
         match limits.read(body).await {
@@ -24,12 +26,23 @@ pub async fn apply(State(limits): State<Limits>, request: Request, next: Next) -
             }
         }
     };
-    match timeout {
+    let mut response = match timeout {
         None => answered.await,
-        Some(timeout) => tokio::time::timeout(timeout, answered)
-            .await
-            .unwrap_or_else(|_| Status::deadline_exceeded("the deadline of the call is over").into_http()),
+        Some(timeout) => tokio::time::timeout(timeout, answered).await.unwrap_or_else(|_| deadline_exceeded()),
+    };
+    // Only an error has its status in the headers. The caller needs the key to ask again.
+    if let Some(key) = key
+        && response.headers().contains_key("grpc-status")
+    {
+        response.headers_mut().insert(IDEMPOTENCY_KEY, key);
     }
+    response
+}
+
+/// The route may have begun its work, so the outcome is unknown.
+fn deadline_exceeded() -> Response {
+    let detail = "the deadline of the call is over; a write may have taken effect";
+    gateway::refusal(StatusCode::GATEWAY_TIMEOUT, "outcome-unknown", detail, HeaderMap::new()).into_http()
 }
 
 /// The time until the client's deadline: up to eight digits and a unit.

@@ -179,14 +179,25 @@ async fn a_text_that_is_no_json_is_refused_with_its_field() {
 
 /// The status of a call over the whole service: `http` never answers.
 async fn status_of_a_call(message: &EnqueueTaskRequest, timeout: &str, options: &Options) -> (StatusCode, String) {
+    let response = unanswered_call(message, timeout, options).await;
+    (response.status(), response.headers()["grpc-status"].to_str().expect("a number").to_owned())
+}
+
+async fn unanswered_call(message: &EnqueueTaskRequest, timeout: &str, options: &Options) -> Response {
     let http = Router::new().fallback(std::future::pending::<()>);
     let limits = body::Limits::of(options, body::Memory::new(options.body_memory_max.as_u64()));
     let message = message.encode_to_vec();
     let frame = [&[0][..], &u32::try_from(message.len()).expect("short").to_be_bytes(), &message].concat();
     let request = Request::post("/quorate.v1.TaskService/EnqueueTask").header("content-type", "application/grpc");
-    let request = request.header("grpc-timeout", timeout).body(Body::from(frame)).expect("a request");
-    let response = add_to(http, limits).oneshot(request).await.expect("a response");
-    (response.status(), response.headers()["grpc-status"].to_str().expect("a number").to_owned())
+    let request = request.header("grpc-timeout", timeout).header("idempotency-key", "k1");
+    add_to(http, limits).oneshot(request.body(Body::from(frame)).expect("a request")).await.expect("a response")
+}
+
+#[tokio::test]
+async fn call_that_outlasts_its_deadline_has_an_unknown_outcome_and_its_key() {
+    let response = unanswered_call(&task("1"), "20m", &Options::default()).await;
+    assert_eq!(response.headers()["x-error-code"], "outcome-unknown");
+    assert_eq!(response.headers()["idempotency-key"], "k1");
 }
 
 #[tokio::test]

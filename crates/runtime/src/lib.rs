@@ -48,7 +48,7 @@ pub use config::Config;
 #[doc(hidden)]
 pub mod __private {
     pub use crate::{
-        admission::{as_one_request, begin_long_wait},
+        admission::{add_change, as_one_request, begin_long_wait, may_have_changed, remove_change},
         catalog::{
             BackupFailure, CertificateKind, Choice, KnownTokens, SettingDifference, SharedSettings, StoredToken,
             TokenChange, TokenEntry, TokenRefusal,
@@ -65,6 +65,7 @@ pub mod __private {
             services::IndexReader,
         },
         replica::{lists::IndexRow, registry::reading::StateReading},
+        request::{Attempts, after_partial_effect},
     };
     pub use quorate_net::__private::supervision;
 }

@@ -25,6 +25,7 @@ use super::{
     operator::{accept, client, failure, new_key, refusal},
     output,
     table::Table,
+    write,
 };
 use bytes::Bytes;
 use bytesize::ByteSize;
@@ -299,6 +300,9 @@ async fn put_back(args: &args::Restore, source: &BackupSource) -> Result<(Summar
     Ok((summary, answer))
 }
 
+/// The advice after a restore has stopped. The cluster may have a part of the backup, or all of it.
+const GO_ON: &str = "to continue the restore, repeat the command with the same file";
+
 async fn send(client: &Client, source: &Source) -> Result<Value, Failure> {
     let key = new_key();
     let headers = [("idempotency-key", key.as_str()), ("content-type", "application/octet-stream")];
@@ -306,7 +310,10 @@ async fn send(client: &Client, source: &Source) -> Result<Value, Failure> {
     // The connection task that draws the progress line may end after the next line is printed.
     output::redraw("");
     match sent {
-        Ok(response) => accept(&client.url(), RESTORE, &response).map_err(go_on),
+        Ok(response) if matches!(response.status, 429 | 500..) => {
+            Err(write::after_effect(refusal(&client.url(), RESTORE, &response), GO_ON))
+        }
+        Ok(response) => accept(&client.url(), RESTORE, &response),
         Err(Error::BadRequest(reason)) => Err(source.unreadable(&reason)),
         Err(error @ Error::Unreachable { .. }) => Err(failure(&error)),
         Err(error) => Err(go_on(failure(&error))),
@@ -316,9 +323,7 @@ async fn send(client: &Client, source: &Source) -> Result<Value, Failure> {
 /// After a lost connection, the part that the cluster already has can still be used.
 fn go_on(failure: Failure) -> Failure {
     match failure {
-        Failure::Unavailable(text) => {
-            Failure::unavailable(format!("{text}; to continue the restore, repeat the command with the same file"))
-        }
+        Failure::Unavailable(_) => write::after_effect(failure, GO_ON),
         other => other,
     }
 }

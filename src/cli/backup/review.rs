@@ -2,8 +2,8 @@
 
 use crate::cli::{
     Failure,
-    operator::{accept, blocked_work, endpoints, failure, list, text},
-    output, tokens,
+    operator::{blocked_work, endpoints, list, text},
+    output, tokens, write,
 };
 use hyper::Method;
 use quorate_client::node::{Client, segment};
@@ -12,13 +12,13 @@ use serde_json::Value;
 /// Lets the work go on that waits for a setting.
 pub(super) async fn accept_setting(client: &Client, key: &str) -> Result<Value, Failure> {
     let path = format!("/admin/v1/restore/differences/{}", segment(key));
-    let response = client.send(Method::DELETE, &path, &[], None).await.map_err(|error| failure(&error))?;
-    accept(&client.url(), &path, &response)
+    let response = client.send(Method::DELETE, &path, &[], None).await;
+    write::conclude_single(client, &path, &response, "`status` shows whether the setting still differs")
 }
 
 /// Like [`accept_setting`], and corrects the node's answer to the restore.
 pub(super) async fn accept_in(answer: &mut Value, client: &Client, key: &str) -> Result<(), Failure> {
-    accept_setting(client, key).await?;
+    accept_setting(client, key).await.map_err(|failure| write::after_effect(failure, "the backup is restored"))?;
     let differences = answer.get_mut("differing_settings").and_then(Value::as_array_mut);
     for difference in differences.into_iter().flatten().filter(|difference| difference["key"] == key) {
         difference["blocks"] = Value::Null;

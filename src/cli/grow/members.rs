@@ -3,10 +3,11 @@
 use crate::cli::{
     Failure,
     args::Target,
-    operator::{accept, client, failure, get, list, refusal},
+    operator::{client, failure, get, list, refusal},
+    write::{self, REPEAT},
 };
 use hyper::Method;
-use quorate_client::node::{self as http, Client, Response};
+use quorate_client::node::{self as http, Attempts, Client, Response};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
@@ -45,20 +46,29 @@ impl Members {
     ) -> Result<Value, Failure> {
         let began = Instant::now();
         let mut last = Failure::unavailable("no member answers");
+        let is_write = method != Method::GET && body.is_none_or(|body| body["dry_run"] != true);
+        let mut attempts = Attempts::default();
         loop {
             for at in (self.first..self.clients.len()).chain(0..self.first) {
                 let client = &self.clients[at];
-                match client.send(method.clone(), GROWTH, &[], body.map(Value::to_string)).await {
-                    Ok(response) if is_final(&response, at == 0) => {
-                        (self.first, self.has_refused) = (at, !response.is_success());
-                        return accept(&client.url(), GROWTH, &response);
+                let sent = client.send(method.clone(), GROWTH, &[], body.map(Value::to_string)).await;
+                if is_write {
+                    attempts.record(&sent);
+                }
+                match &sent {
+                    Ok(response) if is_final(response, at == 0) => {
+                        (self.first, self.has_refused) = (at, !response.is_success() && !attempts.is_unknown());
+                        return write::conclude(client, GROWTH, &sent, attempts, REPEAT);
                     }
-                    Ok(response) if response.status >= 429 => last = refusal(&client.url(), GROWTH, &response),
-                    Err(error) if at == 0 => last = failure(&error),
+                    Ok(response) if response.status >= 429 => last = refusal(&client.url(), GROWTH, response),
+                    Err(error) if at == 0 => last = failure(error),
                     _ => {}
                 }
             }
             if began.elapsed() >= patience {
+                if attempts.is_unknown() {
+                    return Err(write::unknown(&last.to_string(), REPEAT));
+                }
                 return Err(Failure::unavailable(last.to_string()));
             }
             tokio::time::sleep(ROUND_PAUSE).await;

@@ -6,6 +6,7 @@ use crate::cli::{
     operator::{accept, client, failure, get, list, new_key, text},
     output,
     table::Table,
+    write::{self, Key},
 };
 use hyper::Method;
 use quorate_client::node::{Client, segment};
@@ -23,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
   quorate erase --customer alice --document carts/alice              this cannot be undone
   quorate erase --email alice@example.org --dry-run                  the orders with this address, of any customer
   quorate erase --show era_…                                         the progress of an erasure
-Waits until the erasure is done, or until only orders in progress are left. It finishes those by itself."
+Waits until the erasure is done, or until only orders in progress or to ship are left. It finishes those by itself."
 )]
 pub(super) struct Erase {
     /// Redact the orders with this customer_id, and their payments
@@ -47,6 +48,9 @@ pub(super) struct Erase {
     /// Redact or delete this entity, such as payment/pay_…; can be repeated
     #[arg(long = "entity", group = "what", value_parser = pair, value_name = "TYPE/ID")]
     entities: Vec<(String, String)>,
+    /// Also redact orders with units left to ship, which lose their addresses; otherwise the erasure waits for them
+    #[arg(long, conflicts_with = "show")]
+    unshipped: bool,
     /// Change nothing, and list what would go
     #[arg(long)]
     dry_run: bool,
@@ -55,6 +59,8 @@ pub(super) struct Erase {
     #[arg(conflicts_with_all = ["customer", "email", "documents", "tasks", "workflows", "actors", "entities", "dry_run"])]
     show: Option<String>,
     #[command(flatten)]
+    key: Key,
+    #[command(flatten)]
     operator: Operator,
 }
 
@@ -62,11 +68,12 @@ pub(super) async fn run(args: &Erase) -> Result<(), Failure> {
     let client = client(&args.operator.target).await?;
     let answer = match &args.show {
         Some(id) => read(&client, id).await?,
-        None if args.dry_run => request(&client, args).await?,
+        None if args.dry_run => preview(&client, args).await?,
         None => {
-            let id = text(&request(&client, args).await?["id"]);
+            let id = text(&args.key.post(&client, ERASURES, Some(body(args))).await?["id"]);
             output::note(&format!("{id} has begun, and goes on without this command"));
-            while_running(&client, &id).await?
+            let advice = format!("the erasure goes on: `quorate erase --show {id}` shows its progress");
+            while_running(&client, &id).await.map_err(|failure| write::after_effect(failure, &advice))?
         }
     };
     output::answer(&match (args.operator.json, args.dry_run) {
@@ -76,7 +83,7 @@ pub(super) async fn run(args: &Erase) -> Result<(), Failure> {
     })
 }
 
-async fn request(client: &Client, args: &Erase) -> Result<Value, Failure> {
+async fn preview(client: &Client, args: &Erase) -> Result<Value, Failure> {
     let sent = client.send(Method::POST, ERASURES, &[("idempotency-key", &new_key())], Some(body(args))).await;
     accept(&client.url(), ERASURES, &sent.map_err(|error| failure(&error))?)
 }
@@ -114,6 +121,9 @@ fn body(args: &Erase) -> String {
     // A node of an earlier release does not know this field.
     if let Some(email) = &args.email {
         body["email"] = json!(email);
+    }
+    if args.unshipped {
+        body["unshipped"] = json!(true);
     }
     body.to_string()
 }

@@ -81,6 +81,28 @@ async fn errors_are_problems_in_own_routes_and_in_those_of_an_app() {
     cluster.shutdown().await;
 }
 
+/// Sends a command, and then fails as if the cluster had been held before its second step.
+async fn add_and_fail(State(cluster): State<Cluster>, Path(add): Path<u64>) -> Problem {
+    _ = cluster.entity::<Tally>("t").ask(Command::Add(add)).await;
+    Unavailable::Held.into()
+}
+
+#[tokio::test]
+async fn refusal_after_a_step_that_took_effect_is_an_unknown_outcome() {
+    let routes = Router::new().route("/add/{add}", post(add_and_fail));
+    let routes = quorate::http::App { routes, ..Default::default() };
+    let cluster = start(Cluster::in_memory(1).app(quorate::app(|builder| builder.routes(routes)))).await;
+    let router = cluster.http_router();
+    let (status, headers, problem) = send(&router, "POST", "/add/2", None).await;
+    assert_eq!((status, &problem["code"]), (504, &"outcome-unknown".into()));
+    assert_eq!(headers["retry-after"], "5");
+    assert!(problem["detail"].as_str().is_some_and(|text| text.contains("held")), "{problem}");
+    // The entity rejects this command.
+    let (status, _, problem) = send(&router, "POST", "/add/0", None).await;
+    assert_eq!((status, &problem["code"]), (503, &"held".into()));
+    cluster.shutdown().await;
+}
+
 #[tokio::test]
 async fn serve_names_a_port_that_is_taken_and_stops_the_node() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");

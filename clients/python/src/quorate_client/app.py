@@ -31,7 +31,7 @@ from .durable import turns
 from .durable.kinds import Kind
 from .durable.lists import Runs
 from .tasks import limits
-from .tasks.enqueue import enqueue, enqueue_all, enqueue_batch
+from .tasks.enqueue import enqueue, enqueue_all, enqueue_shared
 from .tasks.names import check_unambiguous, default_name, find
 from .tasks.options import TaskOptions, check, new_task, resolve
 from .tasks.result import AsyncResult
@@ -119,7 +119,7 @@ class Quorate:
         """Queues that workers serve, although no task or schedule names them."""
         self.hooks = Hooks()
         self._sending: set[asyncio.Task[TaskInfo]] = set()
-        self._new_tasks = Batches(lambda queue, tasks: enqueue_batch(self.caller, tasks, queue=queue))
+        self._new_tasks = Batches[TaskInfo](lambda queue, tasks: enqueue_shared(self.caller, tasks, queue))
         framework.apps.add(self)
 
     @cached_property

@@ -2,10 +2,12 @@
 //! too large for memory are streamed ([`Client::download`], [`Client::upload`]).
 //!
 //! It never follows redirects, never uses a proxy, and never repeats a request by itself: only the caller knows whether
-//! that is safe.
+//! that is safe. A caller that repeats a write keeps its [`Attempts`].
 
+mod outcome;
 mod stream;
 
+pub use outcome::Attempts;
 pub use stream::{Answer, Download};
 
 use crate::outbound::{Origin, Trust};

@@ -3,4 +3,5 @@
 pub mod admission;
 pub mod cors;
 pub mod fallback;
+mod outcome;
 pub mod request;

@@ -12,6 +12,7 @@
 use super::{
     admission,
     cors::{self, Cors, Trusted},
+    outcome,
 };
 use crate::{
     api::{
@@ -120,8 +121,15 @@ impl Gate {
             }
             _ => None,
         };
+        let is_write = !request.method().is_safe();
+        let corrected = move |Ok(mut response): Result<Response, Infallible>| {
+            if is_write {
+                outcome::correct_refusal(&mut response);
+            }
+            response
+        };
         // A route is always ready, and begins its work when it is polled.
-        let call = |request| as_one_request(work, next.call(request)).map(|Ok(response)| response);
+        let call = |request| as_one_request(work, next.call(request).map(corrected));
         match (checked, refusal) {
             (Checked::Passed, None) => Either::Left(call(request)),
             (Checked::Passed, Some(refusal)) => Either::Right(admission::refuse(request.into_body(), refusal).boxed()),

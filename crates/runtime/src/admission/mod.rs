@@ -20,7 +20,7 @@ mod tests;
 pub(crate) use door::{Door, Entry, Pass, Waiting};
 pub(crate) use lanes::Ticket;
 pub(crate) use scope::{Current, current, keep_for_request, note_begun};
-pub use scope::{as_one_request, begin_long_wait};
+pub use scope::{add_change, as_one_request, begin_long_wait, may_have_changed, remove_change};
 
 use quorate_entity::GroupId;
 

@@ -1,11 +1,18 @@
-//! Joins the steps of one HTTP request, so that they share one admission.
+//! Joins the steps of one HTTP request, so that they share one admission and one outcome.
 
 use super::{Door, Entry, Pass, Ticket, Work};
 use quorate_entity::GroupId;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 tokio::task_local! {
-    static REQUEST: RefCell<Option<Request>>;
+    static SCOPE: Scope;
+}
+
+struct Scope {
+    /// `None` if the route needs no admission.
+    request: RefCell<Option<Request>>,
+    /// The number of steps that have taken effect, or still may.
+    changes: Cell<u32>,
 }
 
 struct Request {
@@ -25,13 +32,29 @@ pub(crate) enum Current {
 }
 
 /// Runs the handler of a client's request. Only its first step can be refused. `route` is its method and the template of
-/// its path; without one, the handler's steps count as those of no request.
+/// its path; without one, the handler's steps are admitted as those of no request.
 pub fn as_one_request<F: Future>(
     route: Option<(&'static str, Box<dyn AsRef<str> + Send>)>,
     handler: F,
 ) -> impl Future<Output = F::Output> {
     let request = route.map(|(method, route)| Request { method, route, has_begun: false, pass: None });
-    REQUEST.scope(RefCell::new(request), handler)
+    SCOPE.scope(Scope { request: RefCell::new(request), changes: Cell::new(0) }, handler)
+}
+
+/// Counts a step of the present request that may take effect. A command is counted before it is sent, because its
+/// handler may stop waiting for it.
+pub fn add_change() {
+    _ = SCOPE.try_with(|scope| scope.changes.set(scope.changes.get().saturating_add(1)));
+}
+
+/// Takes back one [`add_change`]: the step was refused, or it has changed nothing that a client can see.
+pub fn remove_change() {
+    _ = SCOPE.try_with(|scope| scope.changes.set(scope.changes.get().saturating_sub(1)));
+}
+
+/// True if a step of the present request may have taken effect. The refusal of another step is then not true of the request.
+pub fn may_have_changed() -> bool {
+    SCOPE.try_with(|scope| scope.changes.get() > 0).unwrap_or(false)
 }
 
 /// Says that the present request now waits for something that is no work of the cluster, such as a worker.
@@ -67,5 +90,5 @@ pub(crate) fn note_begun() {
 }
 
 fn with_request<T>(act: impl FnOnce(&mut Request) -> T) -> Option<T> {
-    REQUEST.try_with(|request| request.borrow_mut().as_mut().map(act)).ok().flatten()
+    SCOPE.try_with(|scope| scope.request.borrow_mut().as_mut().map(act)).ok().flatten()
 }

@@ -73,7 +73,12 @@ impl<A: Hosted> HostedRef<A> {
         // `Hosting::waiting_max` limits these requests, because their time is that of the app's own code.
         admission::note_begun();
         admission::begin_long_wait();
-        router.ask_actor(ask, awaited).await.map_err(|why| self.cluster.explain(A::NAME, &self.id, why))
+        admission::add_change();
+        let answer = router.ask_actor(ask, awaited).await;
+        if answer.as_ref().is_err_and(|why| !why.is_outcome_unknown()) {
+            admission::remove_change();
+        }
+        answer.map_err(|why| self.cluster.explain(A::NAME, &self.id, why))
     }
 }
 

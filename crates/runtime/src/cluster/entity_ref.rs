@@ -95,11 +95,15 @@ impl<E: Entity> EntityRef<E> {
         let step = self.begin_step(&router, "ask", &key, timeout.saturating_sub(started.elapsed())).await?;
         let span = tracing::debug_span!("ask", entity = %request.key);
         let asked = command_if(&router, request, condition, timeout.saturating_sub(started.elapsed()));
+        admission::add_change();
         let reply = Traceparent::run(None, span, asked).await;
         if let CommandReply::Unavailable(why) = &reply {
             step.note_error(why);
         }
         *is_done = matches!(reply, CommandReply::Done { .. });
+        if !*is_done && !matches!(reply, CommandReply::Unknown) {
+            admission::remove_change();
+        }
         counted::<E>(understand::<E>(reply, &router, &key), started.elapsed())
     }
 

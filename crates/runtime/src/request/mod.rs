@@ -1,6 +1,7 @@
 //! Requests to the owner of a shard, here or over a node link, and their answers.
 
 mod answer;
+mod attempts;
 mod causal_chain;
 mod command;
 mod refusals;
@@ -10,6 +11,7 @@ mod tell_batch;
 mod wire_form;
 
 pub use answer::{Consistency, Idempotency, Receipt, Unavailable};
+pub use attempts::{Attempts, after_partial_effect};
 pub use causal_chain::CausalChain;
 pub use command::{
     Cause, CommandReply, CommandRequest, HISTORY_BYTES_MAX, HISTORY_CUT_BYTES_MIN, HISTORY_EVENTS_MAX, Query,

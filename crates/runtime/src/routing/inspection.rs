@@ -2,6 +2,7 @@
 
 use super::router::{Router, SendFailure, Target, pause};
 use crate::{
+    admission,
     catalog::Layout,
     clock::deadline_after,
     owner::{Answer, Ask, ShardRequest, comparison::ReplicaStatus, moving::Resources},
@@ -75,7 +76,13 @@ impl Router {
                         return Err(Unavailable::OutcomeUnknown { shard: group.shard() });
                     }
                     Answer::Unavailable(why) => return Err(why),
-                    answer => return Ok(answer),
+                    answer => {
+                        // The reply of a service can contain a refusal, which is true only of the last attempt.
+                        if unknown {
+                            admission::add_change();
+                        }
+                        return Ok(answer);
+                    }
                 }
                 attempt += 1;
                 if !pause(attempt, until(group)).await {

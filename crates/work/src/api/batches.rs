@@ -6,7 +6,7 @@ use super::{
     tasks::{new_id, rejected, with_view},
 };
 use crate::{
-    dispatcher::{self, Complete, DoneTask, Enqueue},
+    dispatcher::{self, Complete, DoneTask, Enqueue, Refused},
     json::JsonText,
     tasks::{
         NewTask, Rejection, Status, TaskView, id,
@@ -29,7 +29,7 @@ use quorate_http::{
     problem::{FieldError, Problem},
     reply, routes,
 };
-use quorate_runtime::cluster::Idempotency;
+use quorate_runtime::{__private::add_change, cluster::Idempotency};
 use serde::Serialize;
 use std::{collections::BTreeMap, time::Duration};
 use utoipa::ToSchema;
@@ -122,13 +122,21 @@ async fn enqueue_all(
     for part in parts(tasks, |(_, task)| task.payload.len() + TASK_BYTES) {
         let (numbers, tasks): (Vec<_>, Vec<_>) = part.into_iter().unzip();
         let request = Enqueue { queue: queue.clone(), tasks: tasks.clone(), idempotency: idempotency.clone() };
-        let answers = dispatcher::enqueue(&api.cluster, request, TIMEOUT).await?;
+        let answers = counted(dispatcher::enqueue(&api.cluster, request, TIMEOUT).await)?;
         for ((number, new), answer) in numbers.into_iter().zip(tasks).zip(answers) {
             let (_, view) = with_view(api, &queue, new, idempotency.as_ref(), answer).await?;
             done.push((number, view));
         }
     }
     Ok(done)
+}
+
+/// Counts a part that may have taken effect, so that the refusal of another part does not become that of the request.
+fn counted<T>(part: Result<T, Refused>) -> Result<T, Refused> {
+    if dispatcher::may_have_effect(&part) {
+        add_change();
+    }
+    part
 }
 
 /// Splits tasks or documents into parts that fit into a message between nodes. `size` is in bytes.
@@ -209,7 +217,7 @@ pub async fn complete(
     let mut completed = Vec::with_capacity(tasks.len());
     for tasks in parts(tasks, |task| task.result.as_ref().map_or(0, JsonText::len) + TASK_BYTES) {
         let request = Complete { queue: name.clone(), tasks: tasks.clone() };
-        let results = dispatcher::complete(&api.cluster, request, claimed.clone(), TIMEOUT).await?;
+        let results = counted(dispatcher::complete(&api.cluster, request, claimed.clone(), TIMEOUT).await)?;
         completed.extend(tasks.into_iter().zip(results).map(|(task, result)| CompletedTaskView::of(task.id, result)));
     }
     let mut response = JsonBody(CompletedTasks { tasks: completed }).into_response();

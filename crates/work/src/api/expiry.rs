@@ -13,7 +13,10 @@ use quorate_http::{
     problem::Problem,
     reply::List,
 };
-use quorate_runtime::cluster::{AskError, Listing, Page, Unavailable};
+use quorate_runtime::{
+    __private::remove_change,
+    cluster::{AskError, Listing, Page, Unavailable},
+};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -64,7 +67,12 @@ pub async fn wake_for_condition<E: Entity>(
         return Ok(());
     }
     match api.cluster.entity::<E>(id).ask(wake).await {
+        Ok(_) => {
+            // The timer would have made the same change.
+            remove_change();
+            Ok(())
+        }
         Err(AskError::Unavailable(unavailable)) => Err(unavailable.into()),
-        _ => Ok(()),
+        Err(_) => Ok(()),
     }
 }

@@ -18,7 +18,10 @@ use quorate_http::{
     identity::derived_id,
     problem::{Code, FieldError, Problem},
 };
-use quorate_runtime::cluster::{AskError, AskOptions, Idempotency};
+use quorate_runtime::{
+    __private::remove_change,
+    cluster::{AskError, AskOptions, Idempotency},
+};
 
 const PREFIX: &str = "quorate-queue/";
 
@@ -114,10 +117,13 @@ pub async fn claim(
         let asked =
             api.cluster.entity::<RequestKey>(derived_id("key_", "", &idempotency.key)).ask_with((), options).await;
         let claimed = asked.map_err(|error| refused(error, errors))?;
+        // A claim is no effect of its request, which may still be refused.
+        remove_change();
         return Ok(Some(Claim::of_request(idempotency, claimed.reply, claimed.replayed)));
     };
     let asked = api.cluster.entity::<Task>(task.as_str()).ask_with(tasks::Command::Claim, options).await;
     let claimed = asked.map_err(|error| refused(error, errors))?;
+    remove_change();
     Ok(Some(match claimed.reply {
         tasks::Reply::Claimed(number) => Claim::of_request(idempotency, number, claimed.replayed),
         // The kept answer to the creation of the task.

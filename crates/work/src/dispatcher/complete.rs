@@ -51,7 +51,7 @@ impl Dispatcher {
     ) -> Result<Vec<Result<(), Rejection>>, Refused> {
         let cluster = self.cluster()?;
         let completed = request.tasks.into_iter().map(|task| self.complete_one(&cluster, task, name));
-        join_all(completed).await.into_iter().collect()
+        self.join_results(join_all(completed).await)
     }
 
     async fn complete_one(

@@ -7,7 +7,10 @@ use crate::{
 };
 use futures::future::join_all;
 use quorate_entity::SKIPPED_VERSIONS_MIN;
-use quorate_runtime::cluster::{AskOptions, Cluster, Consistency, Idempotency, Receipt, Unavailable};
+use quorate_runtime::{
+    __private::Attempts,
+    cluster::{AskOptions, Cluster, Consistency, Idempotency, Receipt, Unavailable},
+};
 use serde::{Deserialize, Serialize};
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -85,7 +88,7 @@ impl Dispatcher {
             let (dispatcher, cluster, queue) = (self.clone(), cluster.clone(), queue.clone());
             Creation { dispatcher, cluster, queue, idempotency, is_batch }.run(sequence, new, policy)
         });
-        join_all(created).await.into_iter().collect()
+        self.join_results(join_all(created).await)
     }
 
     /// Reserves numbers that are higher than all before, also than those of earlier owners: they count microseconds.
@@ -95,6 +98,14 @@ impl Dispatcher {
         // The closure always returns a number.
         let last = self.sequence.fetch_update(Ordering::AcqRel, Ordering::Acquire, reserve).unwrap_or_default();
         last.max(now_us) + 1
+    }
+}
+
+/// The error that is true of the last attempt and of those before it.
+fn after_attempts(error: impl Into<Refused>, attempts: &mut Attempts) -> Refused {
+    match error.into() {
+        Refused::Unavailable(why) => attempts.failed(why).into(),
+        other => other,
     }
 }
 
@@ -137,16 +148,19 @@ impl Creation {
 
     async fn run_unique(self, id: &str, key: &str, create: tasks::Command) -> Result<Enqueued, Refused> {
         let _one_at_a_time = self.dispatcher.lock_unique(&self.queue, key).await;
+        let mut attempts = Attempts::default();
         loop {
-            let created = match self.dispatcher.holder(&self.cluster, &self.queue, key).await? {
-                Some(holder) if holder.id != id => self.ask(id, self.refer(holder)).await,
-                _ => self.ask(id, create.clone()).await,
+            let created = match self.dispatcher.holder(&self.cluster, &self.queue, key).await {
+                Ok(Some(holder)) if holder.id != id => self.ask(id, self.refer(holder)).await,
+                Ok(_) => self.ask(id, create.clone()).await,
+                Err(error) => return Err(after_attempts(error, &mut attempts)),
             };
             match created {
                 // The task may still be created. Asking again is harmless, because it has the same id.
-                Err(Refused::Unavailable(Unavailable::OutcomeUnknown { .. })) => tokio::time::sleep(ASK_PAUSE).await,
-                known => return known,
+                Err(Refused::Unavailable(why)) if why.is_outcome_unknown() => _ = attempts.failed(why),
+                known => return known.map_err(|error| after_attempts(error, &mut attempts)),
             }
+            tokio::time::sleep(ASK_PAUSE).await;
         }
     }
 

@@ -264,7 +264,7 @@ impl<E: Leasable> Dispatcher<E> {
         is_keyed: bool,
     ) -> Result<E::Reply, AskError<E::Rejection>> {
         let answer = match is_keyed {
-            true => self.ask_until_known(cluster, id, command).await,
+            true => self.ask_until_known(cluster, id, command, AskOptions::default()).await,
             false => self.ask(cluster, id, command, AskOptions::default()).await,
         };
         answer.map(|answer| answer.reply)

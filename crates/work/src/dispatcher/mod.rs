@@ -60,9 +60,12 @@ use index::Index;
 use keyed_locks::KeyedLocks;
 use leasable::Leasable;
 use parking_lot::Mutex;
-use quorate_runtime::cluster::{
-    Answer, AskError, AskOptions, Changed, ChangesOf, Cluster, KeptReplyError, NodeHandle, OwnedShard, OwnerService,
-    Unavailable,
+use quorate_runtime::{
+    __private::{Attempts, after_partial_effect},
+    cluster::{
+        Answer, AskError, AskOptions, Changed, ChangesOf, Cluster, KeptReplyError, NodeHandle, OwnedShard,
+        OwnerService, Unavailable,
+    },
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -155,6 +158,15 @@ pub enum Refused {
     /// Only for [`Extras::is_named_by_key`]. The key has been claimed for the request with this number.
     #[error("an earlier task has the id that follows from the idempotency key")]
     IdTaken { request: u64 },
+}
+
+/// True if the part of a batch with this result may have changed something.
+pub fn may_have_effect<T>(result: &Result<T, Refused>) -> bool {
+    match result {
+        Ok(_) => true,
+        Err(Refused::Unavailable(why)) => why.is_outcome_unknown(),
+        Err(_) => false,
+    }
 }
 
 impl From<KeptReplyError> for Refused {
@@ -251,6 +263,15 @@ impl<E: Leasable> Dispatcher<E> {
         self.node.cluster().ok_or(Unavailable::ShuttingDown)
     }
 
+    /// Joins the results for the tasks of a batch. The batch is refused only if none of them has had an effect.
+    fn join_results<T>(&self, results: Vec<Result<T, Refused>>) -> Result<Vec<T>, Refused> {
+        let has_effect = results.iter().any(may_have_effect);
+        match results.into_iter().collect::<Result<Vec<T>, Refused>>() {
+            Err(Refused::Unavailable(why)) if has_effect => Err(after_partial_effect(why, self.shard.id()).into()),
+            joined => joined,
+        }
+    }
+
     /// Runs `work` in a task of its own, so that it goes on if the caller gives up.
     async fn detached<T: Send + 'static>(
         &self,
@@ -282,12 +303,16 @@ impl<E: Leasable> Dispatcher<E> {
         cluster: &Cluster,
         id: &str,
         command: E::Command,
+        options: AskOptions,
     ) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
+        let mut attempts = Attempts::default();
         loop {
-            match self.ask(cluster, id, command.clone(), AskOptions::default()).await {
-                Err(AskError::Unavailable(Unavailable::OutcomeUnknown { .. })) => tokio::time::sleep(ASK_PAUSE).await,
+            match self.ask(cluster, id, command.clone(), options.clone()).await {
+                Err(AskError::Unavailable(why)) if why.is_outcome_unknown() => _ = attempts.failed(why),
+                Err(AskError::Unavailable(why)) => return Err(attempts.failed(why).into()),
                 known => return known,
             }
+            tokio::time::sleep(ASK_PAUSE).await;
         }
     }
 

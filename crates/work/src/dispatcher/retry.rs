@@ -1,6 +1,6 @@
 //! Runs failed tasks again. That goes through the dispatcher, because a task takes its unique key again.
 
-use super::{ASK_PAUSE, Dispatcher, Refused, Reply, Request};
+use super::{Dispatcher, Refused, Reply, Request};
 use crate::tasks::{self, End, Phase, Rejection, Task};
 use quorate_entity::Entity;
 use quorate_runtime::cluster::{Answer, AskError, AskOptions, Cluster, Idempotency, Receipt, Unavailable};
@@ -76,7 +76,7 @@ impl Dispatcher {
             let has_failed = self.shard.look::<Task, _>(&id, |task| task.phase == Phase::Ended(End::Failed))?;
             return Ok(if has_failed == Some(false) { Retried::Done } else { Retried::KeyTaken { by } });
         }
-        match self.ask_until_known(&cluster, &id, tasks::Command::Retry).await {
+        match self.ask_until_known(&cluster, &id, tasks::Command::Retry, AskOptions::default()).await {
             Ok(_) => Ok(Retried::Done),
             Err(AskError::Rejected(Rejection::NotFound)) => Ok(Retried::NotFound),
             Err(error) => Err(error.into()),
@@ -87,13 +87,7 @@ impl Dispatcher {
         let (cluster, RetryFailed { id, idempotency, if_version }) = (self.cluster()?, request);
         let (one_at_a_time, holder) = self.lock_key_of(&cluster, &id).await?;
         let options = AskOptions { idempotency: Some(idempotency), if_version, timeout: None };
-        let asked = loop {
-            match self.ask(&cluster, &id, tasks::Command::RetryFailed { holder: holder.clone() }, options.clone()).await
-            {
-                Err(AskError::Unavailable(Unavailable::OutcomeUnknown { .. })) => tokio::time::sleep(ASK_PAUSE).await,
-                known => break known,
-            }
-        };
+        let asked = self.ask_until_known(&cluster, &id, tasks::Command::RetryFailed { holder }, options).await;
         drop(one_at_a_time);
         match asked {
             Ok(Answer { reply, version, replayed, receipt }) => {

@@ -4,8 +4,9 @@
 
 use super::{Command, Document, Reply};
 use futures::{StreamExt as _, stream};
-use quorate_runtime::cluster::{
-    AskError, AskOptions, Cluster, Idempotency, NodeHandle, OwnedShard, OwnerService, Unavailable,
+use quorate_runtime::{
+    __private::after_partial_effect,
+    cluster::{AskError, AskOptions, Cluster, Idempotency, NodeHandle, OwnedShard, OwnerService, Unavailable},
 };
 use serde::{Deserialize, Serialize};
 use std::{ops::AddAssign, sync::Arc, time::Duration};
@@ -46,6 +47,15 @@ pub enum Failed {
     Unavailable(Unavailable),
 }
 
+/// True if a document may be stored after this result.
+pub fn may_have_stored(result: &Result<Tally, Failed>) -> bool {
+    match result {
+        Ok(_) => true,
+        Err(Failed::Unavailable(why)) => why.is_outcome_unknown(),
+        Err(Failed::KeyReused) => false,
+    }
+}
+
 impl Tally {
     fn of(reply: &Reply, is_replayed: bool) -> Self {
         Self { created: usize::from(*reply == Reply::Created), replayed: usize::from(is_replayed) }
@@ -77,17 +87,25 @@ impl OwnerService for BatchWriter {
                 }
             }
         }
+        let mut has_effect = left.len() < puts.len();
         // These wait for room, go to another shard, or get their error.
         let stored = stream::iter(left).map(|(id, command)| put(&cluster, id, command, idempotency.clone(), deadline));
         let mut stored = stored.buffer_unordered(IN_PROGRESS_MAX);
         // It waits for all, also after a failure, so that no write of this batch can follow the client's next one.
         while let Some(result) = stored.next().await {
+            has_effect |= may_have_stored(&result);
             match result {
                 Ok(one) => tally += one,
                 Err(reason) => failed = failed.or(Some(reason)),
             }
         }
-        failed.map_or(Ok(tally), Err)
+        match failed {
+            None => Ok(tally),
+            Some(Failed::Unavailable(why)) if has_effect => {
+                Err(Failed::Unavailable(after_partial_effect(why, self.0.id())))
+            }
+            Some(failed) => Err(failed),
+        }
     }
 }
 

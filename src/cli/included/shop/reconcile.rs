@@ -3,12 +3,13 @@
 use crate::cli::{
     Failure,
     args::Operator,
-    operator::{accept, failure, list, text},
+    operator::{list, text},
     output,
     table::Table,
+    write::{self, REPEAT},
 };
 use hyper::Method;
-use quorate_client::node::Client;
+use quorate_client::node::{Attempts, Client};
 use quorate_http::time::{duration_ms, parse_rfc3339, rfc3339};
 use quorate_shop::Money;
 use serde_json::{Value, json};
@@ -87,11 +88,15 @@ async fn read_all(client: &Client, args: &Reconcile, summary: &mut Summary) -> R
 
 async fn read_page(client: &Client, body: &Value) -> Result<Value, Failure> {
     let mut attempt = 1;
+    let mut attempts = Attempts::default();
     loop {
-        let response =
-            client.send(Method::POST, RECONCILE, &[], Some(body.to_string())).await.map_err(|error| failure(&error))?;
-        if attempt == ATTEMPTS_MAX || !matches!(response.status, 429 | 503 | 504) {
-            return accept(&client.url(), RECONCILE, &response);
+        let sent = client.send(Method::POST, RECONCILE, &[], Some(body.to_string())).await;
+        if body["apply"] == true {
+            attempts.record(&sent);
+        }
+        let is_busy = sent.as_ref().is_ok_and(|response| matches!(response.status, 429 | 503 | 504));
+        if attempt == ATTEMPTS_MAX || !is_busy {
+            return write::conclude(client, RECONCILE, &sent, attempts, REPEAT);
         }
         tokio::time::sleep(PAUSE * attempt).await;
         attempt += 1;

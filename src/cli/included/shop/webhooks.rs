@@ -3,8 +3,9 @@
 use crate::cli::{
     Failure,
     args::Operator,
-    operator::{accept, client, endpoints, failure, new_key, text},
+    operator::{client, endpoints, text},
     output,
+    write::{self, REPEAT},
 };
 use hyper::Method;
 use quorate_client::node::{Client, segment};
@@ -61,8 +62,7 @@ async fn resume_all(client: &Client, is_json: bool) -> Result<(), Failure> {
 
 async fn resume(client: &Client, id: &str) -> Result<Value, Failure> {
     let path = format!("/admin/v1/webhook_endpoints/{}/suspension", segment(id));
-    let sent = client.send(Method::DELETE, &path, &[("idempotency-key", &new_key())], None).await;
-    accept(&client.url(), &path, &sent.map_err(|error| failure(&error))?)
+    write::send(client, Method::DELETE, &path, None, REPEAT).await
 }
 
 fn render(endpoint: &Value) -> String {

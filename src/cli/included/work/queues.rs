@@ -4,9 +4,10 @@ use crate::cli::{
     Failure,
     args::List,
     jobs::{show_page, with_more},
-    operator::{client, list, post, text},
+    operator::{client, list, text},
     output,
     table::Table,
+    write::Key,
 };
 use quorate_client::node as http;
 use serde_json::Value;
@@ -18,6 +19,8 @@ pub(super) struct Queues {
     pub action: Option<QueueAction>,
     /// Name of the queue
     pub queue: Option<String>,
+    #[command(flatten)]
+    pub key: Key,
     #[command(flatten)]
     pub list: List,
 }
@@ -39,8 +42,8 @@ pub(super) async fn run(args: &Queues) -> Result<(), Failure> {
         QueueAction::RetryFailed => ("retry-failed", "its failed tasks are being retried"),
     };
     let operator = &args.list.operator;
-    let answer =
-        post(&client(&operator.target).await?, &format!("/v1/queues/{}/{route}", http::segment(queue))).await?;
+    let path = format!("/v1/queues/{}/{route}", http::segment(queue));
+    let answer = args.key.post(&client(&operator.target).await?, &path, None).await?;
     match operator.json {
         true => output::answer(&answer.to_string()),
         false => output::answer(&format!("{queue}: {begun}; `quorate queues` shows the progress")),

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import cast
 
+from ..errors import NodesUnreachableError, OutcomeUnknownError, QuorateError
 from ..transport.batches import fitting
 from ..transport.http import Caller, decode, encode, fresh_key
 from ..transport.outcome import Write
 from ..types import TaskInfo
 from ..values.envelopes import ValueCodec, each, sealed_call
+from . import unanswered
 
 PREFIXES_MAX = 1000
 """Queues whose prefix for keys is remembered."""
@@ -17,6 +19,8 @@ PREFIXES_MAX = 1000
 
 async def enqueue(caller: Caller, task: bytes, key: str | None = None, *, queue: str = "") -> TaskInfo:
     """A generated key begins with the prefix that the cluster has named for `queue`. That saves a log entry."""
+    if key is not None and key.startswith(unanswered.PREFIX):
+        return await _repeat_shared(caller, task, key, queue)
     prefixes = caller.key_prefixes
     if caller.codec is not None:
         task = await _sealed(caller.codec, task)
@@ -27,23 +31,28 @@ async def enqueue(caller: Caller, task: bytes, key: str | None = None, *, queue:
     return cast(TaskInfo, answer.json())
 
 
-async def enqueue_batch(
-    caller: Caller, tasks: Sequence[bytes], key: str | None = None, *, queue: str = ""
-) -> list[TaskInfo]:
-    """If a task is invalid, none is enqueued.
-
-    Without `key`, the tasks have different callers. An error then has no key, because none could repeat the request.
-    """
+async def enqueue_shared(caller: Caller, tasks: Sequence[bytes], queue: str) -> Sequence[TaskInfo | QuorateError]:
+    """Sends the tasks of different callers. After an unknown outcome, each gets an error with a key of its own."""
     if len(tasks) == 1:
-        return [await enqueue(caller, tasks[0], key, queue=queue)]
+        return [await enqueue(caller, tasks[0], queue=queue)]
+    key = fresh_key()
+    try:
+        return await _post_batch(caller, tasks, key, queue)
+    except (OutcomeUnknownError, NodesUnreachableError) as error:
+        return [_with_key(error, task_key) for task_key in unanswered.requests.keep(key, tasks)]
+    except QuorateError as error:
+        # Nothing happened, and no single task can use the request's key.
+        error.idempotency_key = None
+        raise
+
+
+async def enqueue_batch(caller: Caller, tasks: Sequence[bytes], key: str) -> list[TaskInfo]:
+    """If a task is invalid, none is enqueued."""
+    if len(tasks) == 1:
+        return [await enqueue(caller, tasks[0], key)]
     if caller.codec is not None:
         tasks = await each(_sealed, caller.codec, tasks)
-    content = b'{"tasks":[' + b",".join(tasks) + b"]}"
-    headers = {"idempotency-key": key or fresh_key()}
-    with Write(key):
-        path = "/v1/tasks/batch"
-        answer = await caller.request("POST", path, content=content, headers=headers, queue=queue, in_parts=True)
-    return cast("list[TaskInfo]", answer.json()["tasks"])
+    return await _post_batch(caller, tasks, key, "")
 
 
 async def enqueue_all(caller: Caller, tasks: Iterable[bytes], key: str | None) -> list[TaskInfo]:
@@ -59,6 +68,33 @@ async def enqueue_all(caller: Caller, tasks: Iterable[bytes], key: str | None) -
             write.took_effect()
             left = left[count:]
     return enqueued
+
+
+async def _post_batch(caller: Caller, tasks: Sequence[bytes], key: str, queue: str) -> list[TaskInfo]:
+    content = b'{"tasks":[' + b",".join(tasks) + b"]}"
+    path, headers = "/v1/tasks/batch", {"idempotency-key": key}
+    answer = await caller.request("POST", path, content=content, headers=headers, queue=queue, in_parts=True)
+    return cast("list[TaskInfo]", answer.json()["tasks"])
+
+
+async def _repeat_shared(caller: Caller, task: bytes, key: str, queue: str) -> TaskInfo:
+    place = unanswered.requests.find(key, task)
+    with Write(key) as write:
+        # The first request may have taken effect, so a refusal of this one ends no doubt.
+        write.took_effect()
+        return (await _post_batch(caller, place.tasks, place.key, queue))[place.number]
+
+
+def _with_key(error: OutcomeUnknownError | NodesUnreachableError, key: str) -> QuorateError:
+    """A copy of the error."""
+    copy: QuorateError
+    if isinstance(error, OutcomeUnknownError):
+        copy = OutcomeUnknownError(error.status, error.problem, error.retry_after)
+    else:
+        copy = NodesUnreachableError(*error.args)
+    copy.idempotency_key = key
+    copy.__cause__ = error.__cause__
+    return copy
 
 
 async def _sealed(codec: ValueCodec | None, task: bytes) -> bytes:

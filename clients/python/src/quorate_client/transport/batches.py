@@ -37,9 +37,9 @@ class Batches(Generic[Answer]):
     never waits for others. Queues do not share requests, because another queue may be unavailable.
     """
 
-    def __init__(self, send: Callable[[str, list[bytes]], Awaitable[list[Answer]]]) -> None:
-        """`send` gets a queue and items, and returns one answer for each item. It raises `InvalidRequestError` if
-        none had an effect."""
+    def __init__(self, send: Callable[[str, list[bytes]], Awaitable[Sequence[Answer | QuorateError]]]) -> None:
+        """`send` gets a queue and items, and returns one answer or error for each item. It raises
+        `InvalidRequestError` if none had an effect."""
         self._send = send
         self._loops: WeakKeyDictionary[asyncio.AbstractEventLoop, dict[str, Waiting[Answer]]] = WeakKeyDictionary()
         self._senders: set[asyncio.Task[None]] = set()
@@ -90,7 +90,11 @@ class Batches(Generic[Answer]):
                     answer.set_exception(error)
         else:
             for (_, answer), value in zip(batch, answers, strict=True):
-                if not answer.done():
+                if answer.done():
+                    continue
+                if isinstance(value, QuorateError):
+                    answer.set_exception(value)
+                else:
                     answer.set_result(value)
 
 

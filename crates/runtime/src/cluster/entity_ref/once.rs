@@ -3,7 +3,7 @@
 use super::{EntityRef, invalid};
 use crate::{
     cluster::types::{Answer, AskError, AskOptions},
-    request::{Idempotency, Unavailable},
+    request::{Attempts, Idempotency, Unavailable},
 };
 use quorate_entity::{Entity, Versioned, compare, encode_command};
 use std::time::Duration;
@@ -42,7 +42,7 @@ impl<E: Entity> EntityRef<E> {
         let (command, fingerprint) = fingerprinted::<E>(command.into())?;
         let idempotency = Some(Idempotency { key: key.into(), fingerprint });
         let (started, timeout) = (Instant::now(), options.timeout.unwrap_or(TIMEOUT));
-        let mut unknown = None;
+        let mut attempts = Attempts::default();
         loop {
             let attempt =
                 timeout.saturating_sub(started.elapsed()).min(self.cluster.node().config().shard.command_timeout);
@@ -52,13 +52,10 @@ impl<E: Entity> EntityRef<E> {
                 Err(AskError::Unavailable(why)) if !is_done => why,
                 answer => return answer,
             };
-            if matches!(why, Unavailable::OutcomeUnknown { .. }) {
-                unknown = Some(why.clone());
-            }
-            // A later attempt that has no effect says nothing about the one with the unknown outcome.
-            let Some(unknown) = &unknown else { return Err(why.into()) };
-            if !why.is_retryable() || why == Unavailable::ShuttingDown || started.elapsed() + PAUSE >= timeout {
-                return Err(unknown.clone().into());
+            let may_pass = why.is_retryable() && why != Unavailable::ShuttingDown;
+            let error = attempts.failed(why);
+            if !error.is_outcome_unknown() || !may_pass || started.elapsed() + PAUSE >= timeout {
+                return Err(error.into());
             }
             tokio::time::sleep(PAUSE).await;
         }

@@ -7,7 +7,7 @@ use crate::{
     },
     documents::{
         Command, DOCUMENT_BYTES_MAX,
-        batch::{BATCH_TIME_MAX, Batch, BatchWriter, Failed, Tally},
+        batch::{BATCH_TIME_MAX, Batch, BatchWriter, Failed, Tally, may_have_stored},
     },
     json::{self, JsonText},
     tasks::id::checked,
@@ -26,7 +26,10 @@ use quorate_http::{
     reply, routes,
     time::parse_rfc3339,
 };
-use quorate_runtime::cluster::{Cluster, Idempotency};
+use quorate_runtime::{
+    __private::add_change,
+    cluster::{Cluster, Idempotency},
+};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, time::Duration};
 use utoipa::ToSchema;
@@ -157,8 +160,12 @@ async fn store(
     };
     let batches = by_shard.into_values().flat_map(|puts| parts(puts, bytes));
     let sent: Vec<_> = batches.map(|puts| send(cluster, Batch { puts, idempotency: idempotency.clone() })).collect();
+    let results = join_all(sent).await;
+    if results.iter().any(may_have_stored) {
+        add_change();
+    }
     let mut tally = Tally::default();
-    for stored in join_all(sent).await {
+    for stored in results {
         tally += stored?;
     }
     Ok(tally)

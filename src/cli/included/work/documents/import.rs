@@ -9,7 +9,7 @@ use super::{
     line::Line,
     records::{self, Place},
 };
-use crate::cli::{Failure, output};
+use crate::cli::{Failure, output, write};
 use futures::future::try_join_all;
 use hyper::Method;
 use parking_lot::Mutex;
@@ -81,7 +81,8 @@ pub(super) async fn run(args: &Import) -> Result<(), Failure> {
     if let Err(failure) = sent {
         let imported = counted(report.lock().imported());
         output::note(&format!("the import has stopped after {imported}; run the same command again to complete it"));
-        return Err(failure);
+        // Earlier attempts, and the requests of the other lanes, may have taken effect.
+        return Err(write::after_effect(failure, "more documents may be stored"));
     }
     read.await.unwrap_or_else(|_| Err(io::Error::other("the reader has failed"))).map_err(unreadable)?;
     report.lock().finish(args.operator.json)

@@ -15,9 +15,10 @@ use crate::cli::{
     args::Operator,
     operator::{client, failure, refusal},
     output,
+    write::{self, REPEAT},
 };
 use hyper::Method;
-use quorate_client::node::{Client, Error, Response, segment};
+use quorate_client::node::{Attempts, Client, Error, Response, segment};
 use std::{
     path::PathBuf,
     time::{Duration, Instant},
@@ -121,8 +122,12 @@ impl Collection {
         let began = Instant::now();
         let mut deadline = began + retry_time;
         let mut refusals = 0;
+        let mut attempts = Attempts::default();
         loop {
             let sent = self.client.send(method.clone(), &path, &[], body.clone()).await;
+            if method != Method::GET {
+                attempts.record(&sent);
+            }
             if let Ok(response) = &sent
                 && response.status == 429
                 && began.elapsed() < OVERLOAD_TIME
@@ -142,6 +147,10 @@ impl Collection {
                 Err(error) => !matches!(error, Error::BadUrl { .. } | Error::BadRequest(_)),
             };
             if !may_pass || Instant::now() >= deadline {
+                if attempts.is_unknown() {
+                    let cause = sent.map_or_else(|error| error.to_string(), |last| self.refusal(&last).to_string());
+                    return Err(write::unknown(&cause, REPEAT));
+                }
                 return sent.map_err(|error| failure(&error));
             }
             tokio::time::sleep(RETRY_PAUSE).await;
