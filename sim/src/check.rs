@@ -40,6 +40,11 @@ pub async fn check(world: &Arc<World>, history: History) -> (History, Observed, 
     let registers = verdicts.iter().filter(|verdict| verdict.invariant == linearizable::INVARIANT);
     found.extend(registers.filter_map(|verdict| verdict.skipped.clone()));
     found.extend(crate::upgrades::check(world));
+    if world.gateway.has_rate_limit() {
+        let entities = seen.entities.keys().filter_map(|path| seen.found(path));
+        let given_up = entities.filter(|one| one["reason"]["code"] == "payment-unresolved");
+        found.extend(given_up.map(|order| format!("RATE LIMIT: a good order is cancelled: {order}")));
+    }
     (history, seen, found)
 }
 

@@ -223,6 +223,7 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     let verdicts = tokio::spawn(damage::watch_verdicts(world.clone(), points));
     let mut loads = Loads::start(&world, seed).await;
     let started = Instant::now();
+    world.gateway.limit_rate(seed);
     let load = load::start(&world, args.customers, seed, started);
     let taken = backups::Backups::start(&world, started, seed);
     let notes = tell_order::Senders::start(&world, seed);

@@ -118,7 +118,7 @@ declare! {
 
     // Jobs, tells and dead letters
     /// Attempts of jobs. A job is work that an entity starts, such as a call of the card gateway.
-    /// `outcome` is `succeeded` or `failed`.
+    /// `outcome` is `succeeded` or `failed`, or `postponed` if the card gateway has answered 429.
     pub const TASKS: &str = "quorate_tasks_total", counter(handler, outcome);
     /// Failed attempts of jobs that will be tried again.
     pub const TASK_RETRIES: &str = "quorate_task_retries_total", counter(handler);

@@ -2,6 +2,7 @@
 //! `tests/api/stripe/run` tests against an independent server.
 
 mod methods;
+mod rate_limit;
 mod reconcile;
 mod server;
 

@@ -75,6 +75,16 @@ impl Client {
         Ok((status, body?))
     }
 
+    /// Like [`Self::exchange`], with the headers of the response.
+    pub async fn exchange_with_headers(
+        &self,
+        request: Request<Bytes>,
+    ) -> Result<(StatusCode, HeaderMap, Bytes), Error> {
+        let mut response = self.begin(request).await?;
+        let headers = std::mem::take(response.headers_mut());
+        Ok((response.status(), headers, read_body(response).await?))
+    }
+
     /// Sends a request once. Returns the status even if the body is too long or does not arrive.
     pub async fn send(&self, request: Request<Bytes>) -> Result<(StatusCode, Result<Bytes, Error>), Error> {
         let response = self.begin(request).await?;

@@ -89,6 +89,13 @@ impl Extension<'_> {
         self.registry.add_handler_of::<P>(name, typed_handler(handler));
     }
 
+    /// Divides the tasks of a handler into kinds, by their payloads. Under a service's rate limit, each kind has its own
+    /// rate, so that the backlog of one kind does not delay the others.
+    #[doc(hidden)]
+    pub fn task_kinds(&mut self, handler: &str, kind_of: fn(&[u8]) -> &'static str) {
+        self.registry.task_kinds.insert(handler.to_owned(), kind_of);
+    }
+
     /// Has the tasks done that have no handler in this program, for example by programs in other languages. The limits of
     /// [`TaskQueue`](super::TaskQueue) do not apply to these tasks, and there is no timeout but their deadline: `fallback`
     /// may wait for a result as long as it takes. It is called again with the same

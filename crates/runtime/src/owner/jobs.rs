@@ -9,8 +9,12 @@
 //! A task leaves the outbox in the same log entry that contains the consequences of its end. So if an owner dies during
 //! an attempt, the next owner starts another one with the same idempotency key. A task that is given up always leaves a
 //! dead letter, even if its entity does not want to be told.
+//!
+//! A *postponed* attempt is one that the called service has refused without doing anything. It is repeated, but it is
+//! neither counted nor written to the log.
 
 pub mod queues;
+pub mod throttle;
 
 use super::{
     retry_limit::{RetryLimit, refusal},
@@ -38,6 +42,7 @@ use std::{
     sync::Arc,
     time::Duration,
 };
+use throttle::Start;
 use tokio::{
     sync::{OwnedSemaphorePermit, mpsc},
     time::Instant,
@@ -165,12 +170,13 @@ impl Attempts {
         if let (None, Some(fallback)) = (registry.handler(&self.queued.task.handler), registry.fallback().cloned()) {
             return Box::pin(self.work_elsewhere(fallback)).await;
         }
+        let mut postponed = 0_u32;
         loop {
             if self.queued.attempts >= self.policy.attempts_max {
                 return Err(self.queued.last_error.take().unwrap_or_else(|| "no attempts are allowed".into()));
             }
             let waiting = Gauged::new("quorate_task_queue_depth", &self.queued.task.handler);
-            let Some(turn) = self.turn().await else {
+            let Some((turn, start)) = self.turn(postponed > 0).await else {
                 self.session.machine.hold().until_off().await;
                 return Err(self.too_late());
             };
@@ -187,7 +193,14 @@ impl Attempts {
                 self.attempt(turn).await
             };
             match attempt {
-                Ok(output) => return Ok(output),
+                Ok(output) => {
+                    self.queue.throttles.note_success(&self.queued.task.payload, start);
+                    return Ok(output);
+                }
+                Err(error @ (TaskError::RateLimited { .. } | TaskError::Postponed(_))) => {
+                    postponed = postponed.saturating_add(1);
+                    self.postpone(&error, start, postponed);
+                }
                 // The attempt does not count: the hold may have refused the handler's own commands.
                 Err(TaskError::Retry(_) | TaskError::RetryAfter { .. }) if self.session.machine.hold().is_set() => {}
                 Err(error @ (TaskError::Retry(_) | TaskError::RetryAfter { .. })) => {
@@ -257,9 +270,7 @@ impl Attempts {
                 match supervision::watch("job", &task.task.handler, run).await {
                     Ok(Ok(output)) => return Ok(output),
                     Ok(Err(TaskError::Fatal(error))) => return Err(shorten(error)),
-                    Ok(Err(error @ (TaskError::Retry(_) | TaskError::RetryAfter { .. }))) => {
-                        tracing::debug!(entity = %self.from, %error, "a task is asked for again")
-                    }
+                    Ok(Err(error)) => tracing::debug!(entity = %self.from, %error, "a task is asked for again"),
                     Err(_) => tracing::error!(entity = %self.from, "the task fallback has panicked"),
                 }
                 tokio::time::sleep(pause).await;
@@ -281,13 +292,13 @@ impl Attempts {
     }
 
     /// Waits for the task's start time, then for its queue. `None` if the deadline comes first.
-    async fn turn(&self) -> Option<OwnedSemaphorePermit> {
+    async fn turn(&self, was_refused: bool) -> Option<(OwnedSemaphorePermit, Start)> {
         if self.queued.next_at_ms.max(self.session.clock.now_ms()) >= self.deadline_ms {
             return None;
         }
         let waiting = async {
             self.session.clock.sleep_until(self.queued.next_at_ms).await;
-            self.queue.turn(&*self.session.others).await
+            self.queue.turn(&*self.session.others, &self.queued.task.payload, was_refused).await
         };
         tokio::time::timeout(self.time_left(), waiting).await.ok().flatten()
     }
@@ -330,7 +341,11 @@ impl Attempts {
             })),
             Err(_) => Err(TaskError::Retry(format!("no result within {limit:?}"))),
         };
-        let label = if outcome.is_ok() { "succeeded" } else { "failed" };
+        let label = match &outcome {
+            Ok(_) => "succeeded",
+            Err(TaskError::RateLimited { .. } | TaskError::Postponed(_)) => "postponed",
+            Err(_) => "failed",
+        };
         counter!("quorate_tasks_total", "handler" => task.handler.clone(), "outcome" => label).increment(1);
         outcome
     }
@@ -354,8 +369,7 @@ impl Attempts {
         self.queued.attempts += 1;
         let (number, attempts, handler) = (self.number, self.queued.attempts, self.queued.task.handler.clone());
         tracing::debug!(entity = %self.from, handler, attempts, error, "a task attempt failed");
-        let jitter = 0.5 + rand::random::<f64>();
-        let backoff_ms = (self.policy.backoff(attempts + 1).as_millis() as f64 * jitter) as u64;
+        let backoff_ms = self.backoff_ms(attempts);
         let pause_ms = pause_min_ms.map_or(0, |min_ms| backoff_ms.max(min_ms));
         let retry_at_ms = self.session.clock.now_ms().saturating_add(pause_ms);
         (self.queued.next_at_ms, self.queued.last_error) = (retry_at_ms, Some(error.clone()));
@@ -363,6 +377,25 @@ impl Attempts {
             metrics::counter!("quorate_task_retries_total", "handler" => handler).increment(1);
         }
         self.session.submitter.upkeep(&Item::TaskFailed { number, attempts, retry_at_ms, error }).await;
+    }
+
+    /// Sets the time of the next attempt after `count` postponed ones. The task has its own backoff, so that a task which
+    /// the service always refuses does not use up the rate of the others.
+    fn postpone(&mut self, error: &TaskError, start: Start, count: u32) {
+        let task = &self.queued.task;
+        tracing::debug!(entity = %self.from, handler = task.handler, %error, "a task attempt is postponed");
+        if let TaskError::RateLimited { pause } = error
+            && self.queue.throttles.note_refusal(&task.payload, start, *pause)
+        {
+            tracing::warn!(handler = task.handler, "jobs slow down, because their service limits the rate of requests");
+        }
+        self.queued.next_at_ms = self.session.clock.now_ms().saturating_add(self.backoff_ms(count));
+    }
+
+    /// The pause after `count` attempts without a result, with jitter.
+    fn backoff_ms(&self, count: u32) -> u64 {
+        let jitter = 0.5 + rand::random::<f64>();
+        (self.policy.backoff(count.saturating_add(1)).as_millis() as f64 * jitter) as u64
     }
 
     async fn give_up(&self, error: String) {

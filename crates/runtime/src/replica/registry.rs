@@ -4,6 +4,7 @@
 //! would make its entity unusable forever.
 
 pub mod app_code;
+pub mod json;
 pub mod publisher;
 pub mod reading;
 
@@ -63,6 +64,10 @@ pub trait EntityType: Send + Sync + 'static {
     fn state_version(&self) -> u16;
     fn codec(&self) -> codec::Codec;
     fn skips_undone_versions(&self) -> bool;
+    /// See [`Entity::HANDLES_ERASURE`].
+    fn handles_erasure(&self) -> bool {
+        false
+    }
     /// See [`Entity::IS_PLAIN_VALUE`].
     fn is_plain_value(&self) -> bool {
         false
@@ -108,6 +113,7 @@ pub trait EntityType: Send + Sync + 'static {
     fn task_finished(&self, outcome: TaskOutcome) -> Result<Option<Versioned>, codec::Error>;
     fn task_discarded(&self, handler: &str, tag: &str) -> Result<Option<Versioned>, codec::Error>;
     fn state_json(&self, stored: &Versioned) -> Result<serde_json::Value, codec::Error>;
+    fn json(&self) -> json::JsonForms;
     /// The version of the list rows; 0 for a type without lists.
     fn lists_version(&self) -> u16;
     /// See [`Entity::LIST_QUERY_VERSION`].
@@ -177,6 +183,10 @@ impl<E: Entity> EntityType for Typed<E> {
 
     fn skips_undone_versions(&self) -> bool {
         E::SKIPS_UNDONE_VERSIONS
+    }
+
+    fn handles_erasure(&self) -> bool {
+        E::HANDLES_ERASURE
     }
 
     fn is_plain_value(&self) -> bool {
@@ -303,6 +313,10 @@ impl<E: Entity> EntityType for Typed<E> {
         })
     }
 
+    fn json(&self) -> json::JsonForms {
+        json::JsonForms::of::<E>()
+    }
+
     fn lists_version(&self) -> u16 {
         E::LISTS_VERSION
     }
@@ -396,6 +410,19 @@ pub enum TaskError {
         /// Minimum pause before the next attempt.
         seconds: u32,
     },
+    /// Only for Quorate's own handlers. The called service has done nothing because of its rate limit. The attempt does
+    /// not count, and the tasks of its kind slow down.
+    #[doc(hidden)]
+    #[error("the rate limit is reached")]
+    RateLimited {
+        /// The time in which no task of this kind starts.
+        pause: std::time::Duration,
+    },
+    /// Only for Quorate's own handlers. The called service has done nothing, for a reason that concerns only this task.
+    /// The attempt does not count.
+    #[doc(hidden)]
+    #[error("{0}")]
+    Postponed(String),
 }
 
 impl TaskError {
@@ -408,10 +435,13 @@ impl TaskError {
     pub fn pause_min_ms(&self) -> u64 {
         match self {
             Self::RetryAfter { seconds, .. } => u64::from(*seconds) * 1000,
-            Self::Retry(_) | Self::Fatal(_) => 0,
+            Self::Retry(_) | Self::Fatal(_) | Self::RateLimited { .. } | Self::Postponed(_) => 0,
         }
     }
 }
+
+/// Reads the kind of a task from its payload. Under a service's rate limit, each kind has its own rate and its own line.
+pub type TaskKind = fn(&[u8]) -> &'static str;
 
 pub type TaskHandler =
     Arc<dyn Fn(TaskContext, Vec<u8>) -> BoxFuture<'static, Result<Vec<u8>, TaskError>> + Send + Sync>;
@@ -437,6 +467,8 @@ pub struct Registry {
     pub(crate) publishers: BTreeMap<&'static str, publisher::Publisher>,
     fallback: Option<TaskFallback>,
     queues: HashMap<String, TaskQueue>,
+    /// By handler.
+    pub(crate) task_kinds: HashMap<String, TaskKind>,
     /// The first two types with the same name.
     ambiguous: Option<AmbiguousType>,
     app_version: Option<String>,
@@ -513,11 +545,11 @@ impl Registry {
                 checked.map_err(|error| format!("the schedule `{name}`: {error}"))
             }
             Effect::CancelSchedule { name } => check_schedule_name(name),
-            Effect::Task(_) | Effect::TimedTask(_) | Effect::DeadLetter { .. } => Ok(()),
+            Effect::Task(_) | Effect::TimedTask(_) | Effect::DeadLetter { .. } | Effect::TaskLetter { .. } => Ok(()),
             Effect::StartVersion(version @ VERSIONS_END..) => {
                 Err(format!("versions cannot begin at {version}; give `Effect::versions_from` the present time"))
             }
-            Effect::Erase | Effect::ForgetHistory | Effect::StartVersion(_) => Ok(()),
+            Effect::Erase | Effect::ForgetHistory | Effect::StartVersion(_) | Effect::Retire => Ok(()),
         }
     }
 

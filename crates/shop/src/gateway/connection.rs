@@ -1,6 +1,6 @@
 //! The HTTP connection to a gateway: its address, the API key, and the timeouts.
 
-use super::{Call, Error, Options};
+use super::{Call, Error, Options, http::answer::too_many_requests};
 use bytes::Bytes;
 use hyper::{Method, Request, StatusCode, header};
 use quorate_client::outbound::{BadUrl, Client, HttpUrl, Origin, Trust};
@@ -43,12 +43,19 @@ impl Connection {
         Ok(Self { base, api_key, bearer, headers, client, request_timeout: options.request_timeout })
     }
 
-    /// Sends a call once. A POST carries `key` as its idempotency key.
+    /// Sends a call once. A POST carries `key` as its idempotency key. A 429 is an error.
     pub async fn exchange(&self, key: &str, call: Call) -> Result<(StatusCode, Bytes), Error> {
         let limit = self.request_timeout;
-        let exchange = tokio::time::timeout(limit, self.client.exchange(self.request(key, call)?)).await;
+        let exchange = tokio::time::timeout(limit, self.client.exchange_with_headers(self.request(key, call)?)).await;
         let late = |_| Error::Unanswered(format!("the gateway did not answer within {limit:?}"));
-        exchange.map_err(late)?.map_err(|error| Error::Unanswered(format!("the gateway: {error}")))
+        let (status, headers, body) =
+            exchange.map_err(late)?.map_err(|error| Error::Unanswered(format!("the gateway: {error}")))?;
+        if status == StatusCode::TOO_MANY_REQUESTS {
+            let seconds = headers.get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+            let body = serde_json::from_slice(&body).unwrap_or_default();
+            return Err(too_many_requests(&body, seconds.map(Duration::from_secs)));
+        }
+        Ok((status, body))
     }
 
     /// Like [`Self::exchange`]. A body that is no JSON becomes `null`.

@@ -9,6 +9,7 @@
 //!
 //! - [`PaymentGateway`] is one attempt at one operation. The runtime repeats attempts, even if the node
 //!   dies between them. If none of them got an answer, the payment queries the gateway later.
+//! - An attempt that meets the gateway's [rate limit](Error::RateLimited) does not count, and the runtime slows down.
 //! - [`Sandbox`] runs the pure [`crate::gateway::cards`]. [`HttpGateway`] calls a generic gateway, and
 //!   [`StripeGateway`] calls Stripe. [`Options`] selects one of them for a node. An app with its own gateway
 //!   passes it to [`crate::register`].
@@ -39,6 +40,7 @@ pub use stripe::StripeGateway;
 pub use task::handler;
 
 use crate::gateway::messages::{GatewayRequest, GatewayResponse};
+use std::time::Duration;
 
 /// A card gateway.
 ///
@@ -93,11 +95,12 @@ pub trait PaymentGateway: Send + Sync + 'static {
     }
 }
 
-/// The reason why an attempt has no answer. In both cases, the operation may have taken place.
+/// The reason why an attempt has no answer. In every case, the operation may have taken place, in this attempt or in
+/// an earlier one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The answer was lost, late or broken, or the gateway was overloaded: retry under the same key.
+    /// The answer was lost, late or broken, or the gateway has failed: retry under the same key.
     #[error("{0}")]
     Unanswered(String),
     /// The gateway refuses the request itself, for example because of a wrong API key or address. An
@@ -105,4 +108,15 @@ pub enum Error {
     /// may have fixed the cause. It is logged as an error, and counted for an alert.
     #[error("{0}")]
     Fatal(String),
+    /// The gateway has done nothing, because it gets too many requests. In HTTP, this is the status 429. The attempt is
+    /// repeated under the same number for as long as it takes, and the node sends such requests more slowly.
+    #[error("the gateway's rate limit is reached")]
+    RateLimited {
+        /// The pause that the gateway asks for, if it names one.
+        retry_after: Option<Duration>,
+    },
+    /// The gateway has done nothing, because another request has locked this payment. The attempt is repeated as after
+    /// [`Self::RateLimited`], but other payments do not slow down.
+    #[error("another request has locked the payment at the gateway")]
+    Locked,
 }

@@ -41,6 +41,7 @@ pub fn handler<G: PaymentGateway>(
 pub(crate) fn register(builder: Builder, gateway: impl PaymentGateway) -> Builder {
     // An alert on the counter's increase needs a sample from before the first error.
     let builder = builder.extend(|_| metrics::counter!(GATEWAY_ERRORS).increment(0));
+    let builder = builder.extend(|extension| extension.task_kinds(HANDLER, kind_of));
     if !gateway.needs_progress() {
         return builder.task_handler(HANDLER, handler(gateway));
     }
@@ -54,6 +55,16 @@ pub(crate) fn register(builder: Builder, gateway: impl PaymentGateway) -> Builde
             async move { Box::pin(attempt(&*gateway, &node, &context, &payload)).await }
         });
     })
+}
+
+/// The kinds of tasks that share a gateway's rate limit. They follow Stripe's endpoints, which have separate limits.
+fn kind_of(payload: &[u8]) -> &'static str {
+    match GatewayRequest::decode(payload) {
+        // A prepared authorization must not wait behind all new ones.
+        Ok(GatewayRequest { operation: Operation::Authorize, authorization: Some(_), .. }) => "confirm",
+        Ok(request) => request.operation.name(),
+        Err(_) => "unreadable",
+    }
 }
 
 async fn attempt(
@@ -117,6 +128,10 @@ fn checked(
         }
         Ok(response) => Ok(response),
         Err(Error::Unanswered(why)) => Err(TaskError::Retry(why)),
+        Err(Error::RateLimited { retry_after }) => {
+            Err(TaskError::RateLimited { pause: retry_after.unwrap_or_default() })
+        }
+        Err(error @ Error::Locked) => Err(TaskError::Postponed(error.to_string())),
         Err(Error::Fatal(why)) => {
             metrics::counter!(GATEWAY_ERRORS).increment(1);
             tracing::error!(key = %request.key, operation = %request.operation, "a payment needs an operator: {why}");

@@ -107,7 +107,10 @@ impl Saga<'_> {
             return;
         }
         self.emit(Fact::PaymentActionRequired);
-        if let Some(at_ms) = self.state.held_until_ms() {
+        if let (Some(until_ms), Some(details)) = (self.state.held_until_ms(), self.details()) {
+            // A payment that has waited for the gateway must not have used up its customer's time.
+            let ttl_ms = details.reserved_until_ms.saturating_sub(details.created_at_ms);
+            let at_ms = until_ms.max(self.context.now_ms.saturating_add(ttl_ms - ttl_ms / 10));
             self.effect(Effect::schedule::<Order>(DUE_TIMER, at_ms, due));
         }
     }

@@ -168,6 +168,20 @@ fn an_order_whose_customer_fails_to_confirm_is_cancelled_as_declined() {
 }
 
 #[test]
+fn customer_has_time_to_confirm_a_payment_that_has_waited_for_the_gateway() {
+    let mut world = placed(&[("apple", 1)]);
+    until(&mut world, Status::Reserved);
+    for wait_ms in [2 * order::RESERVATION_TTL_MS, order::RESERVATION_TTL_MS * 8 / 10] {
+        world.advance(wait_ms);
+        world.settle(Mood::Unconfirmed);
+        assert_eq!(world.order("ord_1").payment, PaymentTrack::RequiresAction);
+    }
+    world.advance(order::RESERVATION_TTL_MS * 2 / 10);
+    world.settle(Mood::Unconfirmed);
+    ended(&mut world, Status::Expired, "reservation-expired");
+}
+
+#[test]
 fn an_order_that_nobody_confirms_expires_and_its_authorization_is_voided() {
     let mut world = unconfirmed();
     while world.order("ord_1").payment == PaymentTrack::RequiresAction {

@@ -27,6 +27,16 @@ pub enum Fault {
     Refused,
 }
 
+/// A response with the status 429.
+#[derive(Clone, Copy)]
+pub struct Refusal {
+    pub code: &'static str,
+    pub retry_after_s: Option<u32>,
+}
+
+/// Decides if a request gets a 429.
+pub type Limit = Box<dyn FnMut(&Request) -> Option<Refusal> + Send>;
+
 #[derive(Default)]
 pub struct Books {
     pub intents: Vec<Value>,
@@ -43,6 +53,9 @@ pub struct Books {
     /// Payments stay `processing`, and refunds stay `pending`.
     pub decides_later: bool,
     pub posts: Vec<Request>,
+    pub limit: Option<Limit>,
+    /// Number of requests that got a 429.
+    pub refused: usize,
 }
 
 pub struct Stripe {
@@ -86,6 +99,13 @@ async fn answer(
     let is_query = method == Method::GET;
     let form = if is_query { uri.query().unwrap_or_default().as_bytes() } else { &body[..] };
     let request = Request::read(is_query, uri.path(), header("idempotency-key"), form).expect("a form with a key");
+    if let Some(refusal) = books.lock().refusal(&request) {
+        let mut response = (StatusCode::TOO_MANY_REQUESTS, error(429, refusal.code).1.to_string()).into_response();
+        if let Some(seconds) = refusal.retry_after_s {
+            response.headers_mut().insert("retry-after", seconds.into());
+        }
+        return response;
+    }
     let answer = match header("authorization") == Some(&format!("Bearer {API_KEY}")) {
         false => Some(error(401, "api_key_expired")),
         true if is_query => Some(books.lock().get(&request)),
@@ -102,6 +122,12 @@ impl Books {
     pub fn charges(&self) -> Vec<i64> {
         let paid = self.intents.iter().filter(|intent| intent["status"] == "succeeded");
         paid.filter_map(|intent| intent["amount_received"].as_i64()).collect()
+    }
+
+    fn refusal(&mut self, request: &Request) -> Option<Refusal> {
+        let refusal = self.limit.as_mut()?(request)?;
+        self.refused += 1;
+        Some(refusal)
     }
 
     fn get(&self, request: &Request) -> (u16, Value) {

@@ -1,5 +1,6 @@
 //! The task queues of one node. They limit concurrency and rate.
 
+use super::throttle::{Start, Throttles};
 use crate::{
     owner::OtherShards,
     replica::{Registry, TaskQueue},
@@ -35,7 +36,8 @@ impl Queues {
         let options = self.options(handler);
         let concurrency = options.concurrency.unwrap_or(self.0.concurrency);
         let running = Arc::new(Semaphore::new(concurrency.min(Semaphore::MAX_PERMITS)));
-        let queue = Arc::new(Queue { options, running, pace: Mutex::default() });
+        let throttles = Throttles::new(self.0.registry.task_kinds.get(handler).copied());
+        let queue = Arc::new(Queue { options, throttles, running, pace: Mutex::default() });
         open.insert(handler.to_owned(), queue.clone());
         queue
     }
@@ -48,15 +50,30 @@ impl Queues {
 /// One handler's queue on this node.
 pub struct Queue {
     pub options: TaskQueue,
+    pub throttles: Throttles,
     running: Arc<Semaphore>,
     pace: Mutex<Pace>,
 }
 
 impl Queue {
-    /// Waits for a free place, then for the rate limit. The attempt holds the permit until it ends.
-    pub async fn turn(&self, others: &dyn OtherShards) -> Option<OwnedSemaphorePermit> {
+    /// Waits for a free place, then for the rate limits. The attempt holds the permit until it ends.
+    pub async fn turn(
+        &self,
+        others: &dyn OtherShards,
+        payload: &[u8],
+        was_refused: bool,
+    ) -> Option<(OwnedSemaphorePermit, Start)> {
         // In this order, because an attempt with a start time must not wait for running attempts.
         let permit = self.running.clone().acquire_owned().await.ok()?;
+        let (permit, start) = match self.throttles.limiting(payload) {
+            None => (permit, Start::Unlimited),
+            Some(throttle) => {
+                // Tasks of other kinds need the place meanwhile.
+                drop(permit);
+                let (permit, start) = Box::pin(throttle.pass(was_refused, self.running.clone().acquire_owned())).await;
+                (permit.ok()?, start)
+            }
+        };
         let (owned, shards) = match self.options.cluster_rate_per_second {
             Some(_) => others.share(),
             None => (1, 1),
@@ -66,7 +83,7 @@ impl Queue {
             let at = self.pace.lock().next(Instant::now(), interval);
             tokio::time::sleep_until(at).await;
         }
-        Some(permit)
+        Some((permit, start))
     }
 }
 

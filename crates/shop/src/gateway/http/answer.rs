@@ -8,7 +8,8 @@
 //! | 4xx about our parameters or our key | unknown, and an immediate retry is useless |
 //! | 402; any other 4xx with `error.code`, except to a query | declined: `error.decline_code`, else `error.code` |
 //! | 404 to a query | the gateway never received the key |
-//! | 408, 409, 425, 429, 5xx; 2xx that is not final or not readable | unknown: retry under the same key |
+//! | 429 | nothing was done: repeat the attempt later |
+//! | 408, 409, 425, 5xx; 2xx that is not final or not readable | unknown: retry under the same key |
 //! | anything else, above all 401 and 403 | unknown, and an immediate retry is useless |
 //!
 //! A 401 or 403 is about the caller and not about the operation. An earlier attempt, with an API key that
@@ -20,6 +21,7 @@ use crate::gateway::{
 };
 use hyper::StatusCode;
 use serde_json::Value;
+use std::time::Duration;
 
 /// Maximum length of a stored reason or reference, in characters.
 const WORD_CHARS_MAX: usize = 100;
@@ -55,6 +57,7 @@ pub fn classify(request: &GatewayRequest, status: StatusCode, body: &[u8]) -> Re
             Ok(GatewayResponse::Declined { reason })
         }
         StatusCode::NOT_FOUND if request.operation == Operation::Query => Ok(GatewayResponse::NotFound),
+        StatusCode::TOO_MANY_REQUESTS => Err(too_many_requests(&body, None)),
         status if is_temporary(status) => Err(unanswered(status)),
         status => match reason(&body["error"]) {
             Some(reason) if !is_own_fault(status, &body["error"]) && request.operation != Operation::Query => {
@@ -66,6 +69,11 @@ pub fn classify(request: &GatewayRequest, status: StatusCode, body: &[u8]) -> Re
             }
         },
     }
+}
+
+/// The meaning of a 429. Stripe also sends that status if it cannot lock an object.
+pub fn too_many_requests(body: &Value, retry_after: Option<Duration>) -> Error {
+    if body["error"]["code"] == "lock_timeout" { Error::Locked } else { Error::RateLimited { retry_after } }
 }
 
 /// True if the same request may get another answer later.
@@ -202,7 +210,6 @@ mod tests {
     fn what_is_not_final_or_cannot_be_read_is_not_known() {
         for (operation, status, body) in [
             (Operation::Authorize, 409, ""),
-            (Operation::Authorize, 429, ""),
             (Operation::Capture, 500, r#"{"id":"pi_1"}"#),
             (Operation::Capture, 503, ""),
             (Operation::Query, 500, ""),
@@ -216,6 +223,15 @@ mod tests {
         ] {
             let found = answer(operation, status, body);
             assert!(matches!(found, Err(Error::Unanswered(_))), "{operation} {status} {body}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn status_429_is_never_an_answer_about_the_operation() {
+        for operation in [Operation::Authorize, Operation::Refund, Operation::Query] {
+            let limited = answer(operation, 429, r#"{"error":{"code":"rate_limit"}}"#);
+            assert_eq!(limited, Err(Error::RateLimited { retry_after: None }));
+            assert_eq!(answer(operation, 429, r#"{"error":{"code":"lock_timeout"}}"#), Err(Error::Locked));
         }
     }
 

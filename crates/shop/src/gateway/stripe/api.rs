@@ -2,7 +2,8 @@
 //!
 //! | error | meaning |
 //! |---|---|
-//! | 408, 409, 425, 429, 5xx | unknown: try again |
+//! | 429 | nothing was done; the connection returns it as an outer error |
+//! | 408, 409, 425, 5xx | unknown: try again |
 //! | 402, `card_error` | declined |
 //! | a code of [`REFUSALS`], or a fault of the payment method or the customer | declined, and logged |
 //! | any other 400 `invalid_request_error`, unless it is about our parameters or our key | declined, and logged |
@@ -22,6 +23,7 @@ use hyper::{Method, StatusCode};
 use quorate_client::outbound::Trust;
 use quorate_runtime::config::Invalid;
 use serde_json::Value;
+use std::time::Duration;
 
 /// Codes with which Stripe refuses one payment or refund, and not the shop.
 const REFUSALS: [&str; 21] = [
@@ -47,6 +49,10 @@ const REFUSALS: [&str; 21] = [
     "payment_method_unexpected_state",
     "refund_disputed_payment",
 ];
+
+/// Number of times that [`within_rate_limit`] repeats a read, and the pause before each. Stripe counts requests by the second.
+const READ_REPEATS: u32 = 3;
+const READ_PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) struct Api {
     connection: Connection,
@@ -80,12 +86,12 @@ impl Api {
         self.try_get(path).await?.map_err(Failure::into_error)
     }
 
-    /// Like [`Self::get`]. The outer error means that no response arrived.
+    /// Like [`Self::get`]. The outer error means that no response arrived, or a 429.
     pub async fn try_get(&self, path: String) -> Result<Result<Value, Failure>, Error> {
         self.send("", Call { method: Method::GET, path, form: Form::default() }).await
     }
 
-    /// The outer error means that no response arrived.
+    /// The outer error means that no response arrived, or a 429.
     pub async fn post(&self, path: String, form: Form, key: &str) -> Result<Result<Value, Failure>, Error> {
         self.send(key, Call { method: Method::POST, path, form }).await
     }
@@ -169,6 +175,28 @@ impl Failure {
     }
 }
 
+/// Repeats a read after a 429. It is for callers that make many reads and would have to repeat all of them. If Stripe
+/// asks for a longer pause, the caller gets that error.
+pub(super) async fn within_rate_limit<T, F>(read: impl Fn() -> F) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    let mut repeats = 0;
+    loop {
+        let result = read().await;
+        let may_repeat = match &result {
+            Err(Error::RateLimited { retry_after }) => retry_after.is_none_or(|asked| asked <= READ_PAUSE),
+            Err(Error::Locked) => true,
+            _ => false,
+        };
+        if !may_repeat || repeats == READ_REPEATS {
+            return result;
+        }
+        repeats += 1;
+        tokio::time::sleep(READ_PAUSE).await;
+    }
+}
+
 /// The id of an object in a response.
 pub(super) fn id_of(object: &Value) -> Result<String, Error> {
     word(&object["id"]).ok_or_else(|| Error::Unanswered("Stripe's answer has no id".into()))
@@ -241,7 +269,7 @@ mod tests {
 
     #[test]
     fn an_overloaded_or_failing_server_leaves_the_outcome_unknown() {
-        for status in [409, 429, 500, 503] {
+        for status in [409, 500, 503] {
             let found = answer(status, json!({"type": "card_error", "code": "amount_too_small"}));
             assert!(matches!(found, Err(Error::Unanswered(_))), "{status}: {found:?}");
         }

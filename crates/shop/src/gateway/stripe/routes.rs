@@ -127,10 +127,13 @@ pub(super) async fn send(cluster: &Cluster, id: &str, command: Command) -> Resul
 
 /// The problem of a request that has to read from Stripe, and cannot.
 pub(super) fn unreadable(error: Error) -> Problem {
-    match error {
-        Error::Unanswered(why) => {
-            Problem::new(Code::Overloaded, format!("Stripe's records cannot be read just now: {why}")).retry_after(1)
-        }
+    let later = |seconds| {
+        Problem::new(Code::Overloaded, format!("Stripe's records cannot be read just now: {error}"))
+            .retry_after(seconds)
+    };
+    match &error {
+        Error::RateLimited { retry_after: Some(pause) } => later(pause.as_secs().clamp(1, 600) as u32),
+        Error::Unanswered(_) | Error::RateLimited { .. } | Error::Locked => later(1),
         Error::Fatal(why) => {
             Problem::new(Code::Conflict, format!("{why}; check `gateway.api_key` and its permissions"))
                 .with("reason", "gateway-refused".into())

@@ -12,7 +12,7 @@ use crate::{
         http::{answer::word, call::escaped},
         stripe::{
             SHOP,
-            api::Api,
+            api::{Api, within_rate_limit},
             intent::INTENTS,
             list::{DISPUTES, REFUNDS},
             records::{self, Refund, money},
@@ -76,7 +76,7 @@ impl Run<'_> {
             Step::Disputes => (DISPUTES, DECISION_LAG_MS),
         };
         let since_s = self.since_ms.saturating_sub(lag_ms) / 1000;
-        let page = self.api.created_since(list, since_s, after).await.map_err(unreadable)?;
+        let page = within_rate_limit(|| self.api.created_since(list, since_s, after)).await.map_err(unreadable)?;
         let checks = page.objects.iter().map(|object| match step {
             Step::Intents => self.charge(object).boxed(),
             Step::Disputes => self.dispute(object).boxed(),
@@ -284,12 +284,12 @@ impl Run<'_> {
     }
 
     async fn refunds(&self, intent: &str) -> Result<Vec<Refund>, Problem> {
-        Ok(Refund::all_of(intent, &self.api.refunds_of(intent).await.map_err(unreadable)?))
+        Ok(Refund::all_of(intent, &within_rate_limit(|| self.api.refunds_of(intent)).await.map_err(unreadable)?))
     }
 
     /// `None` if the account has no such intent.
     async fn intent(&self, id: &str) -> Result<Option<Value>, Problem> {
-        match self.api.try_get(format!("{INTENTS}/{}", escaped(id))).await.map_err(unreadable)? {
+        match within_rate_limit(|| self.api.try_get(format!("{INTENTS}/{}", escaped(id)))).await.map_err(unreadable)? {
             Ok(intent) => Ok(Some(intent)),
             Err(failure) if failure.is_not_found() => Ok(None),
             Err(failure) => Err(unreadable(failure.into_error())),
