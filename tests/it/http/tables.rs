@@ -1,5 +1,6 @@
 //! Imports of stock files as people and other shops write them, and exports for spreadsheets.
 
+mod doubts;
 mod named_columns;
 mod orders;
 mod other_shops;
@@ -36,12 +37,12 @@ async fn ordinary_forms_of_a_table_give_the_same_rows() {
         "SKU | On Hand\n\"GRÖSSE S/M\" | 5\ncup | 1.2E+03\nTotal: | 1205\n",
         "\u{feff}{\"sku\":\"GRÖSSE S/M\",\"on_hand\":5.0}\r\n\r\n{\"sku\":\"cup\",\"counted\":1200}\r\n",
         "{\"items\": [{\"sku\":\"GRÖSSE S/M\",\"on_hand\":5},\n{\"sku\":\"cup\",\"on_hand\":1200}]}",
+        " [\n{\"sku\":\"GRÖSSE S/M\",\"on_hand\":5},\n{\"sku\":\"cup\",\"on_hand\":1200}]",
     ];
     let mut files: Vec<Vec<u8>> = texts.map(Into::into).into();
     files.push(texts[1].encode_utf16().flat_map(u16::to_le_bytes).collect());
-    files.push(b"sku,stock\nGR\xd6SSE S/M,5\ncup,1200".into());
     for file in files {
-        let done = send(&shop, "?dry_run=true", "application/vnd.ms-excel", file).await.is(200);
+        let done = send(&shop, "?dry_run=true", "application/octet-stream", file).await.is(200);
         assert_eq!(rows(&done.body["created"]["rows"], "on_hand"), "GRÖSSE S/M=5 cup=1200", "{}", done.text);
     }
     shop.get("/v1/inventory/cup").await_answer().await.is(404);
@@ -159,7 +160,7 @@ async fn an_ambiguous_file_is_refused_with_line_column_and_value() {
             Some("-1"),
         ),
     ] {
-        let error = &send(&shop, "", "text/csv", file).await.is(422).body["errors"][0];
+        let error = &send(&shop, "", "text/plain", file).await.is(422).body["errors"][0];
         assert_eq!(json!([error["line"], error["column"], error["value"]]), json!([line, column, value]), "{file}");
     }
     shop.get("/v1/inventory/mug").await_answer().await.is(404);

@@ -1,10 +1,19 @@
 // Imports a stock file, after a preview of what it changes.
 
-/* global ask, call, choice, count, field, h, isRefusal, notify, onShelf, randomKey, table, unitsText */
+/* global ask, call, change, choice, count, field, h, notify, onShelf, table, unitsText */
 /* exported askToImport */
 
 const IMPORT = "POST /v1/inventory/import";
 const MEDIA_TYPES = { json: "application/json", jsonl: "application/jsonl", ndjson: "application/jsonl" };
+/** A byte order mark in the file takes precedence over the choice. */
+const CHARSETS = [
+  ["utf-8", "Unicode (UTF-8)"], ["windows-1252", "Western European (Windows-1252)"], ["windows-1250", "Central European (Windows-1250)"],
+  ["windows-1251", "Cyrillic (Windows-1251)"], ["windows-1253", "Greek (Windows-1253)"], ["windows-1254", "Turkish (Windows-1254)"],
+  ["windows-1255", "Hebrew (Windows-1255)"], ["windows-1256", "Arabic (Windows-1256)"], ["windows-1257", "Baltic (Windows-1257)"],
+  ["windows-1258", "Vietnamese (Windows-1258)"], ["windows-874", "Thai (Windows-874)"], ["shift_jis", "Japanese (Shift JIS)"],
+  ["gb18030", "Simplified Chinese (GB18030)"], ["big5", "Traditional Chinese (Big5)"], ["euc-kr", "Korean (EUC-KR)"],
+  ["macintosh", "Western European (Mac)"], ["utf-16le", "Unicode (UTF-16LE)"], ["utf-16be", "Unicode (UTF-16BE)"],
+];
 const COLUMN_MEANINGS = {
   sku: "the SKU", on_hand: "the units that are not sold", counted: "the count on the shelf", backorder_limit: "the backorder limit", location: "the location",
 };
@@ -17,22 +26,28 @@ const OTHER_UNITS = { on_hand: "counted", counted: "on_hand" };
 const ROWS_SHOWN = 100;
 
 function askToImport() {
-  /** The chosen file: `{body, headers, named, key}`, and after its dry run `report` or `error`. */
+  /** The chosen file: `{source, body, headers, named}`, and after its dry run `report` or `error`. */
   let chosen = null;
+  let charset = CHARSETS[0][0];
   const check = async (file, named) => {
-    // The same file with other columns is another request, so it needs another key.
-    const current = file && { body: file.body, headers: file.headers, named, key: randomKey() };
+    const current = file && { source: file.source, body: withCharset(file.source, charset), headers: file.headers, named };
     chosen = current;
     dialog.redraw(fields());
     if (current !== null) Object.assign(current, await previewImport(current));
     dialog.redraw(fields());
   };
-  const chooseFile = ({ target: { files: [file] } }) => check(file === undefined ? null : { body: bytesOf(file), headers: [] }, {});
+  const chooseFile = ({ target: { files: [file] } }) => check(file === undefined ? null : { source: bytesOf(file), headers: [] }, {});
+  const chooseCharset = ({ target: { value } }) => {
+    charset = value;
+    // The headers can read differently now.
+    check(chosen && { source: chosen.source, headers: [] }, {});
+  };
   const chooseColumn = ({ target: { name, value } }) =>
     check(chosen, { ...chosen.named, ...(value !== "" && name in OTHER_UNITS && { [OTHER_UNITS[name]]: "" }), [name]: value });
   const fields = () => [
     field("File", "file", { type: "file", required: true, onchange: chooseFile },
-      "CSV or JSON Lines, with a column of SKUs and one of units. Exports of Shopify, WooCommerce, Odoo, Square, Loyverse and Magento need no changes."),
+      "CSV or JSON, with a column of SKUs and one of units. Exports of Shopify, WooCommerce, Square and other shops need no changes."),
+    h("div", { "data-key": "charset", onchange: chooseCharset }, choice("Charset", "charset", CHARSETS, charset)),
     chosen?.headers.length > 0 && columnChoices(chosen, chooseColumn),
   ];
   const dialog = ask({
@@ -43,13 +58,9 @@ function askToImport() {
       return chosen.report === undefined ? "Checking the file …" : importReport(chosen.report);
     },
     act: async () => {
-      if (chosen.error !== undefined) throw new Error("Nothing was imported. Choose other columns, or correct the file and choose it again.");
+      if (chosen.error !== undefined) throw new Error("Nothing was imported. Choose another charset or other columns, or correct the file and choose it again.");
       if (chosen.report === undefined) throw new Error("Nothing was imported yet. Check the preview, then confirm again.");
-      const headers = { "idempotency-key": chosen.key };
-      const report = await call(IMPORT, { query: columnQuery(chosen.named), headers, body: await chosen.body }).catch((error) => {
-        if (!isRefusal(error)) error.message += " A part may have been imported. You can safely try again.";
-        throw error;
-      });
+      const report = await change(IMPORT, { query: columnQuery(chosen.named), body: await chosen.body, isInParts: true });
       notify(`${count(report.imported, "SKU")} imported.`);
       // After this dialog has closed.
       if (report.refused.length > 0) setTimeout(() => showRefused(report));
@@ -57,10 +68,15 @@ function askToImport() {
   });
 }
 
-/** Copies the file's bytes, so the import sends what the preview has checked. The server detects their encoding. */
+/** Copies the file's bytes, so the import sends what the preview has checked. */
 async function bytesOf(file) {
   const extension = /\.(json|jsonl|ndjson)$/i.exec(file.name)?.[1].toLowerCase();
   return new Blob([await file.arrayBuffer()], { type: MEDIA_TYPES[extension] ?? "text/csv" });
+}
+
+async function withCharset(source, charset) {
+  const bytes = await source;
+  return new Blob([bytes], { type: `${bytes.type}; charset=${charset}` });
 }
 
 /** The result of a dry run. The headers come with the report, and also with the errors of a table. */
@@ -96,7 +112,7 @@ function importErrors(error) {
 }
 
 function importReport(report) {
-  const { columns, created, changed, unchanged, skipped, unshipped, warnings } = report;
+  const { columns, created, changed, unchanged, refused, skipped, unshipped, warnings } = report;
   const levels = [
     ["On hand", (row) => row.on_hand.toLocaleString(), "number labelled"],
     ["Unshipped", (row) => unitsText(row.unshipped), "number labelled"],
@@ -104,7 +120,8 @@ function importReport(report) {
   ];
   const notes = [["Note", (row) => row.detail]];
   return h("div", { class: "stack tight", "data-key": "report" },
-    h("p", {}, h("b", {}, `${count(created.count, "SKU")} will be added, ${changed.count.toLocaleString()} changed, and ${unchanged.toLocaleString()} left unchanged.`)),
+    h("p", {}, h("b", {}, `${count(created.count, "SKU")} will be added, ${changed.count.toLocaleString()} changed, and ${unchanged.toLocaleString()} left unchanged.`),
+      refused.length > 0 && h("b", { class: "bad" }, ` ${count(refused.length, "SKU")} will not be imported.`)),
     h("p", {}, Object.entries(columns).map(([name, header]) => `"${header}" is read as ${COLUMN_MEANINGS[name] ?? name}.`).join(" ")),
     unshipped.count > 0 && h("p", { class: "notice warn" },
       `Sold units of ${count(unshipped.count, "SKU")} are still on the shelf. If the file counts them, they will be sold twice: choose its column as "${COLUMN_LABELS.counted}" instead.`),

@@ -68,7 +68,7 @@ async fn names_that_do_not_fit_the_file_are_refused() {
         ("sku,qty\nmug,1", "column.price=qty", 400, "column.price"),
         (r#"{"sku":"mug","on_hand":1}"#, "column.counted=on_hand", 400, "column.counted"),
     ] {
-        let refused = send(&shop, &format!("?{query}"), "text/csv", file).await.is(status).body;
+        let refused = send(&shop, &format!("?{query}"), "text/plain", file).await.is(status).body;
         assert_eq!(refused["errors"][0]["field"], field, "{query}");
     }
     assert_eq!(shop.get("/v1/inventory").await_answer().await.body["data"], json!([]));

@@ -62,8 +62,9 @@ async fn odoo_is_read_by_its_internal_reference() {
                 [mug] Mug (Blue),Virtual Locations/Scrap,L2,2.0,2.0\nCup,WH/Stock,,1.0,1.0\n";
     let mug = ["mug=8", "", "", ""];
     check(&[
-        (products, ["mug=8 pot=0 tea=3", "=no-sku wrap=not-tracked", "tea=unit pot=negative", ""]),
-        (lots, ["mug=8", "mug=not-tracked =no-sku", "mug=committed mug=locations", ""]),
+        (products, ["mug=8 pot=0", "=no-sku wrap=not-tracked", "pot=negative", "tea=unclear-quantity"]),
+        (&lots.replace("3.0,1.0", "3.0,3.0"), ["mug=8", "mug=not-tracked =no-sku", "mug=locations", ""]),
+        (lots, ["", "mug=not-tracked =no-sku", "mug=locations", "mug=unclear-quantity"]),
         (
             "id,default_code,barcode,is_storable,qty_available\n1,mug,41,True,8.0\n2,bag,42,,0.0\n",
             ["mug=8", "bag=not-tracked", "", ""],
@@ -71,7 +72,7 @@ async fn odoo_is_read_by_its_internal_reference() {
         ("Barcode,Interne Referenz,Bestandsmenge\n41,mug,8.0\n", mug),
         ("Referencia interna,Cantidad a la mano,Cantidad pronosticada\nmug,8.0,6.0\n", mug),
         ("Quantità in possesso,Quantità prevista,Riferimento interno\n8.0,6.0,mug\n", mug),
-        ("Intern referens,Barcode,Quantity\nmug,41,8\n", ["41=8", "", "=barcode", ""]),
+        ("Intern referens,Barcode,Quantity\nmug,41,8\n", ["", "", "", "41=unclear-sku"]),
         ("Product,Quantity\n[new] Mug,8\nCup,1\n", ["[new] Mug=8 Cup=1", "", "", ""]),
     ])
     .await;
@@ -89,7 +90,10 @@ async fn the_stores_of_square_and_loyverse_are_added_up() {
                     ,,,,1.000,,,,\nt,tea,Y,,,Y,1.250,,\nr,rice,Y,,,Y,2.000,,\n";
     check(&[
         (square, ["mug=8 cup=0", "gift=not-tracked glass=not-tracked", "=locations cup=negative", ""]),
-        (loyverse, ["mug-s=8 mug-l=120 rice=2", "set=not-tracked =no-sku", "=locations rice=unit", "tea=invalid-row"]),
+        (
+            loyverse,
+            ["mug-s=8 mug-l=120", "set=not-tracked =no-sku", "=locations", "rice=unclear-quantity tea=invalid-row"],
+        ),
         (
             "Handle,REF,Seguir el Inventario,En inventario [A],Stock óptimo [A]\nm,mug,Y,8.000,9.000\n",
             ["mug=8", "", "", ""],
@@ -108,7 +112,25 @@ async fn magento_is_read_without_products_that_have_no_stock() {
     let sources = "source_code,sku,status,quantity\nnorth,mug,1,3.0000\nsouth,mug,1,5.0000\nnorth,cup,0,2.0000\n";
     check(&[
         (products, ["mug=8 cup=0", "mug=not-tracked mugs=not-tracked song=not-tracked", "cup=negative", ""]),
-        (sources, ["mug=8 cup=2", "", "mug=locations cup=out-of-stock", ""]),
+        (sources, ["mug=8 cup=0", "", "mug=locations cup=out-of-stock", ""]),
+    ])
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn untracked_product_or_list_of_skus_affects_only_its_row() {
+    let squarespace = "Product ID [Non Editable],Title,SKU,Stock\n1,Mug,mug,8\n2,Card,card,Unlimited\n3,Pot,pot,some\n";
+    let wix =
+        "handleId,fieldType,sku,inventory\n1,Product,tee,InStock\n1,Variant,tee-s,4\n1,Variant,tee-l,OutOfStock\n";
+    let medusa = "Product Handle;Variant SKU;Variant Inventory Quantity;Variant Manage Inventory\n\
+                  m;mug;8;true\ns;song;0;false\n";
+    let etsy = "TITLE,CURRENCY_CODE,QUANTITY,MATERIALS,SKU\nMug,EUR,8,clay,mug\nTee,EUR,9,wool,\"S,M,L\"\n";
+    check(&[
+        (squarespace, ["mug=8", "card=not-tracked", "", "pot=invalid-row"]),
+        (wix, ["tee-s=4 tee-l=0", "tee=not-tracked", "", ""]),
+        (medusa, ["mug=8", "song=not-tracked", "", ""]),
+        (etsy, ["mug=8", "", "", "S,M,L=unclear-sku"]),
+        ("SKU;Stock\nmug;8\nS, M;9\ncard;∞\n", ["mug=8", "card=not-tracked", "", "S, M=unclear-sku"]),
     ])
     .await;
 }
@@ -141,9 +163,9 @@ async fn units_that_are_sold_or_set_aside_are_never_offered_silently() {
     let warnings = "mug=committed mug=locations cup=committed pot=committed pot=negative";
     check(&[
         (shopify, ["mug=5 cup=7 pot=0", "", warnings, "jug=invalid-row"]),
-        ("Handle,SKU,Location,Available,On hand\nm,mug,A,3,8\n", ["mug=8", "", "mug=committed", ""]),
+        ("Handle,SKU,Location,Available,On hand\nm,mug,A,3,8\n", ["", "", "", "mug=unclear-quantity"]),
         ("Handle,SKU,Location,Committed,Available\nm,mug,A,5,3\n", ["mug=3", "", "", ""]),
-        ("SKU,Stock,Reserved\nmug,8,5\ncup,2,0\n", ["mug=8 cup=2", "", "mug=committed", ""]),
+        ("SKU,Stock,Reserved\nmug,8,5\ncup,2,0\n", ["cup=2", "", "", "mug=unclear-quantity"]),
         ("sku,on_hand,committed\nmug,8,5\n", ["mug=8", "", "", ""]),
         ("Handle,Variant SKU,Variant Inventory Qty\nm,mug,\n", ["", "mug=not-tracked", "=no-quantities", ""]),
     ])
@@ -156,6 +178,10 @@ async fn product_export_without_quantities_names_the_inventory_export() {
     for header in ["Handle,Variant SKU,Variant Price", "URL handle,SKU,Price"] {
         let refused = preview(&shop, &format!("{header}\nm,mug,4.50\n")).await.is(422);
         assert!(refused.text.contains("inventory export"), "{}", refused.text);
+    }
+    for header in ["Product Handle,Variant SKU,Variant Price", "Name,Variant SKU,Price"] {
+        let refused = preview(&shop, &format!("{header}\nm,mug,4.50\n")).await.is(422).text;
+        assert!(refused.contains("no known column of units") && !refused.contains("Shopify"), "{refused}");
     }
     shop.stop().await;
 }

@@ -208,7 +208,7 @@ codes! {
     /// The body has no `Content-Type`, or one that the route does not accept. Or it has a character set other than
     /// UTF-8, or a `Content-Encoding` other than gzip.
     ///
-    /// An import accepts CSV in any usual encoding, but no workbook, so save the sheet as CSV. See docs/shop/tables.md.
+    /// An import accepts other character sets, but no workbook, so save the sheet as CSV. See docs/shop/tables.md.
     UnsupportedMediaType "unsupported-media-type" UNSUPPORTED_MEDIA_TYPE "The route does not accept this kind of body"
         "Send the `Content-Type` that `detail` names. Most routes take `application/json`. `/admin/v1/restore` takes \
          `application/octet-stream`, without compression.";

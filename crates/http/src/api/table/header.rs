@@ -32,8 +32,10 @@ impl<'a> Table<'a> {
 }
 
 /// A header without its letter case, accents, spaces and punctuation: `On hand` and `on_hand` are both `onhand`.
+/// A letter that could not be decoded stays U+FFFD.
 pub fn column_key(header: &str) -> String {
-    let letters = header.chars().flat_map(char::to_lowercase).filter(|c| c.is_alphanumeric());
+    let is_letter = |c: &char| c.is_alphanumeric() || *c == char::REPLACEMENT_CHARACTER;
+    let letters = header.chars().flat_map(char::to_lowercase).filter(is_letter);
     letters.map(without_accent).collect()
 }
 

@@ -13,16 +13,14 @@ mod export;
 mod header;
 mod number;
 mod records;
-mod rows;
 pub mod text;
 mod upload;
 
-pub use encoding::Decoded;
+pub use encoding::{UNDECODED, is_undecoded};
 pub use errors::{Errors, Position, excerpt};
 pub use export::{Columns, Format, export, export_rows};
 pub use header::{Table, column_key};
 pub use number::whole_number;
-pub use records::{Malformed, Record, Records, SEPARATORS, line_ends};
-pub use rows::Rows;
+pub use records::{Malformed, Record, Records, SEPARATORS, line_ends, trim};
 pub(crate) use upload::Imports;
 pub use upload::{Syntax, Upload};

@@ -128,7 +128,8 @@ fn split_at_closing_quote(text: &str) -> Option<(&str, &str)> {
     }
 }
 
-fn trim(text: &str) -> &str {
+/// The text without white space and invisible characters around it.
+pub fn trim(text: &str) -> &str {
     text.trim_matches(is_padding)
 }
 

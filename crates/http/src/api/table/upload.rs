@@ -1,6 +1,6 @@
 //! Receives a file to import, within limits of its own: a file is larger and takes longer than other bodies.
 
-use super::Decoded;
+use super::encoding;
 use crate::api::{
     Api,
     body::{self, Limits, Memory},
@@ -13,7 +13,7 @@ use axum::{
     http::header,
 };
 use serde_json::json;
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// An import counts with the size of its file, up to this. From here on, its number of rows bounds its memory.
@@ -21,21 +21,19 @@ const LARGE_BYTES: u32 = 1 << 20;
 /// Two large imports run at a time, with room for small ones. Further ones wait.
 const IN_PROGRESS_BYTES_MAX: usize = 5 * LARGE_BYTES as usize / 2;
 
-/// Content types that browsers, curl and libraries send for a file that they know little about.
-const TEXT_TYPES: [&str; 12] = [
+/// Content types of a table.
+const TABLE_TYPES: [&str; 8] = [
     "text/csv",
     "text/x-csv",
     "text/comma-separated-values",
     "text/tab-separated-values",
     "text/tsv",
-    "text/plain",
     "application/csv",
     "application/x-csv",
     "application/vnd.ms-excel",
-    "application/octet-stream",
-    "application/x-www-form-urlencoded",
-    "",
 ];
+/// Content types that curl and libraries send for any file. They name no syntax.
+const GENERIC_TYPES: [&str; 4] = ["text/plain", "application/octet-stream", "application/x-www-form-urlencoded", ""];
 
 /// The limits that the imports of a node share.
 #[derive(Debug, Clone)]
@@ -59,9 +57,24 @@ pub enum Syntax {
 #[derive(Debug)]
 pub struct Upload {
     bytes: Bytes,
-    syntax: Syntax,
+    /// `None` if the content type names no syntax.
+    syntax: Option<Syntax>,
     charset: Option<String>,
     _in_progress: OwnedSemaphorePermit,
+}
+
+impl Syntax {
+    /// The syntax with which a text begins. It applies only if the content type names none.
+    pub fn of(text: &str) -> Self {
+        let after = |bracket: char| text.trim_start().strip_prefix(bracket).map_or("", str::trim_start);
+        if after('{').starts_with("\"items\"") || after('[').starts_with('{') {
+            Self::Json
+        } else if after('{').starts_with('"') {
+            Self::JsonLines
+        } else {
+            Self::Delimited
+        }
+    }
 }
 
 impl Imports {
@@ -103,23 +116,18 @@ impl Upload {
     /// The text of the file, and its syntax. A large file takes a while: call it on a thread that may block.
     ///
     /// # Errors
-    /// Those of [`Decoded::of`].
-    pub fn decode(&self) -> Result<(Decoded<'_>, Syntax), Problem> {
-        let decoded = Decoded::of(&self.bytes, self.charset.as_deref())?;
-        let object = decoded.text.trim_start().strip_prefix('{').map(str::trim_start);
-        let syntax = match (self.syntax, object) {
-            (Syntax::Delimited, Some(members)) if members.starts_with("\"items\"") => Syntax::Json,
-            (Syntax::Delimited, Some(members)) if members.starts_with('"') => Syntax::JsonLines,
-            (declared, _) => declared,
-        };
-        Ok((decoded, syntax))
+    /// 415 if the charset is unknown, or if the file is not text.
+    pub fn decode(&self) -> Result<(Cow<'_, str>, Syntax), Problem> {
+        let text = encoding::decode(&self.bytes, self.charset.as_deref())?;
+        let syntax = self.syntax.unwrap_or_else(|| Syntax::of(&text));
+        Ok((text, syntax))
     }
 
     /// JSON that stands for the file in the fingerprint of an idempotency key: a small JSON body itself, so that its
     /// white space does not matter, or else the hash of the file.
     pub fn identity(&self) -> Bytes {
         let is_small_json = self.bytes.len() <= LARGE_BYTES as usize
-            && self.syntax == Syntax::Json
+            && self.syntax == Some(Syntax::Json)
             && self.bytes.trim_ascii_start().starts_with(b"{");
         match is_small_json {
             true => self.bytes.clone(),
@@ -129,14 +137,15 @@ impl Upload {
 }
 
 /// The syntax and the charset in a content type.
-fn media_type(content_type: &str) -> Result<(Syntax, Option<String>), Problem> {
+fn media_type(content_type: &str) -> Result<(Option<Syntax>, Option<String>), Problem> {
     let lower = content_type.to_ascii_lowercase();
     let mut parts = lower.split(';').map(str::trim);
     let refuse = |detail: &str| Err(Problem::new(Code::UnsupportedMediaType, detail));
     let syntax = match parts.next().unwrap_or_default() {
-        "application/json" => Syntax::Json,
-        "application/jsonl" | "application/x-ndjson" | "application/x-jsonlines" => Syntax::JsonLines,
-        text if TEXT_TYPES.contains(&text) => Syntax::Delimited,
+        "application/json" => Some(Syntax::Json),
+        "application/jsonl" | "application/x-ndjson" | "application/x-jsonlines" => Some(Syntax::JsonLines),
+        table if TABLE_TYPES.contains(&table) => Some(Syntax::Delimited),
+        generic if GENERIC_TYPES.contains(&generic) => None,
         "multipart/form-data" => return refuse("the body is a form; send the file itself, with `curl --data-binary`"),
         other if other.contains("spreadsheet") => {
             return refuse("the file is an Excel workbook (.xlsx) or an .ods file; save the sheet as CSV");

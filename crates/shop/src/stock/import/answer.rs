@@ -15,8 +15,8 @@ const LISTED_MAX: usize = 1000;
 pub struct ImportedStock {
     /// Number of SKUs that were created, changed, or already as the file says.
     pub imported: usize,
-    /// SKUs that were not imported: for example, because more units are reserved than the row has, or because two
-    /// products in another shop's export share the SKU.
+    /// SKUs that were not imported: for example, because more units are reserved than the row has, or because the
+    /// row has two meanings. Each `detail` says what to do.
     pub refused: Vec<RefusedRow>,
     /// True if nothing changed, and the answer says what would.
     pub dry_run: bool,
@@ -33,7 +33,7 @@ pub struct ImportedStock {
     pub skipped: NotedRows,
     /// SKUs that were set by `on_hand` and have sold units on the shelf. If the file is a count, import it as `counted`.
     pub unshipped: ImportedRows,
-    /// Rows that were imported and deserve a look.
+    /// Rows whose units were added up, reduced or left out.
     pub warnings: NotedRows,
     /// The headers of a table, which the parameters `column.sku` and so on can name. Absent for JSON.
     #[serde(skip_serializing_if = "Vec::is_empty")]

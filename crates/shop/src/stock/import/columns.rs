@@ -1,6 +1,7 @@
 //! Finds the columns of a stock table in its header: those that the caller has named, and the others by their names.
 
 use super::{
+    doubts::Doubts,
     excluded::Excluded,
     flags::Flags,
     keys::Keys,
@@ -10,7 +11,7 @@ use super::{
 };
 use quorate_http::{
     problem::Problem,
-    table::{Errors, Position, Record, Records, excerpt},
+    table::{Errors, Position, Record, Records, UNDECODED, excerpt, is_undecoded},
 };
 use std::collections::BTreeMap;
 
@@ -34,7 +35,11 @@ pub struct Columns {
     pub is_sku_in_name: bool,
     /// True if the SKUs are barcodes only because no other header is a known name of a SKU.
     is_sku_guessed: bool,
+    /// True if the caller has named the column of SKUs.
+    is_sku_named: bool,
     pub units: Units,
+    /// True if the caller has named the column of units, and so has decided what its numbers mean.
+    pub are_units_named: bool,
     pub backorder_limit: Option<usize>,
     /// The location, and the bin or lot within it.
     pub location: Vec<usize>,
@@ -91,6 +96,7 @@ impl<'a> Header<'a> {
 
     pub fn error(&self, field: &str, column: usize, what: &str) -> Problem {
         let name = Some(self.row.cell(column));
+        let what = if name.is_some_and(is_undecoded) { UNDECODED } else { what };
         Errors::only(field, Position { line: Some(self.row.line), column: name, value: name }, what)
     }
 
@@ -130,48 +136,60 @@ impl Columns {
         }
         let limit = header.candidates(header.named.backorder_limit.as_deref(), &[BACKORDER_LIMIT]);
         let units = Units::of(&header)?;
-        Ok(Self {
+        let columns = Self {
             source: header.source,
             sku,
             is_sku_in_name,
             is_sku_guessed: header.free.is(sku, BARCODE)
                 && header.keys.0.iter().filter(|key| !key.is_empty()).count() > 2,
+            is_sku_named: header.named.sku.is_some(),
+            are_units_named: header.named.units().is_some(),
             excluded: Excluded::of(&header, &units),
             units,
             backorder_limit: header.only("backorder limit", &limit)?,
             location: header.location(),
             flags: Flags::of(header.source, &header.free),
-        })
+        };
+        let mut read = columns.fields().into_iter().flat_map(|(_, all)| all);
+        match read.find(|at| is_undecoded(header.row.cell(*at))) {
+            Some(column) => Err(header.error("items", column, UNDECODED)),
+            None => Ok(columns),
+        }
     }
 
-    /// The reason and the text of each warning about the choice of the columns.
-    pub fn warnings(&self, header: &Record<'_>) -> impl Iterator<Item = (&'static str, String)> + use<> {
-        let barcode = self.is_sku_guessed.then(|| {
-            let name = excerpt(header.cell(self.sku));
-            (
-                "barcode",
-                format!("the barcodes in `{name}` were read as SKUs; if another column has the SKUs, choose it"),
-            )
-        });
+    /// The doubts that the columns leave, and that only the shop's own stock can resolve.
+    pub fn doubts(&self, header: &Record<'_>) -> Doubts {
+        Doubts {
+            unclear_header: self.units.unclear.map(|column| excerpt(header.cell(column))),
+            barcode_header: self.is_sku_guessed.then(|| excerpt(header.cell(self.sku))),
+            may_list_skus: self.source == Source::Etsy || self.source == Source::Unknown && !self.is_sku_named,
+            may_be_retyped: self.source != Source::Export,
+        }
+    }
+
+    /// Names the columns that are added up as locations.
+    pub fn locations_note(&self, header: &Record<'_>) -> Option<String> {
         let current: Vec<_> = self.units.columns.iter().map(|column| column.current).collect();
         let added = format!("these columns were added up as locations: {}", names(header, &current));
-        let locations = match self.units.left_out[..] {
+        match self.units.left_out[..] {
             [] => (current.len() > 1).then_some(added),
             _ => Some(format!("{added}; these were left out: {}", names(header, &self.units.left_out))),
-        };
-        barcode.into_iter().chain(locations.map(|detail| ("locations", detail)))
+        }
     }
 
     /// The headers that are read, by field.
     pub fn by_field(&self, header: &Record<'_>) -> BTreeMap<&'static str, String> {
-        let fields = [
+        let read = self.fields().into_iter().filter(|(_, all)| !all.is_empty());
+        read.map(|(field, all)| (field, names(header, &all))).collect()
+    }
+
+    fn fields(&self) -> [(&'static str, Vec<usize>); 4] {
+        [
             ("sku", vec![self.sku]),
             (self.units.field(), self.units.all().collect()),
             ("backorder_limit", self.backorder_limit.into_iter().collect()),
             ("location", self.location.clone()),
-        ];
-        let read = fields.into_iter().filter(|(_, all)| !all.is_empty());
-        read.map(|(field, all)| (field, names(header, &all))).collect()
+        ]
     }
 }
 

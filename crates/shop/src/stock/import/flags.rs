@@ -55,6 +55,7 @@ impl Flags {
                 by_weight: keys.first("isqtydecimal"),
                 ..Self::default()
             },
+            Source::Medusa => Self { tracking: keys.first("variantmanageinventory"), ..Self::default() },
             Source::Odoo => Self {
                 tracker: keys.first("trackinventory isstorable"),
                 product_type: keys
@@ -77,14 +78,17 @@ impl Flags {
         !is_off && !is_outside && !says(row, self.product_type, TYPES_WITHOUT_STOCK)
     }
 
-    /// The reason and the text of each warning for a row that has units.
-    pub fn warnings(&self, row: &Record<'_>) -> impl Iterator<Item = (&'static str, &'static str)> + use<> {
-        let has_other_unit = self.unit.is_some_and(|at| !row.cell(at).is_empty()) && !says(row, self.unit, PIECES);
-        let unit = (has_other_unit || says(row, self.by_weight, YES))
-            .then_some(("unit", "the product may not be counted in pieces; its quantity was imported as it is"));
-        let status = says(row, self.in_stock, NO)
-            .then_some(("out-of-stock", "the file marks these units as out of stock, but here they can be sold"));
-        unit.into_iter().chain(status)
+    /// The column that says that the row's quantity may not be a number of pieces.
+    pub fn other_unit(&self, row: &Record<'_>) -> Option<usize> {
+        if says(row, self.by_weight, YES) {
+            return self.by_weight;
+        }
+        self.unit.filter(|at| !row.cell(*at).is_empty() && !says(row, self.unit, PIECES))
+    }
+
+    /// True if the other program does not sell the row's units.
+    pub fn is_out_of_stock(&self, row: &Record<'_>) -> bool {
+        says(row, self.in_stock, NO)
     }
 }
 

@@ -1,10 +1,11 @@
-//! Reads the rows of JSON Lines, or of a JSON object with `items`. Programs write these, so names and types are exact.
+//! Reads the rows of JSON Lines, of a JSON array, or of a JSON object with `items`. Programs write these, so names and
+//! types are exact.
 
 use super::plan::{Plan, Planner, Row};
 use quorate_http::{
     extract::parse,
     problem::Problem,
-    table::{Decoded, Errors, Position, line_ends, whole_number},
+    table::{Errors, Position, line_ends, trim, whole_number},
 };
 use serde::{
     Deserialize, Deserializer,
@@ -14,7 +15,7 @@ use serde_json::{Number, value::RawValue};
 use std::fmt;
 use utoipa::ToSchema;
 
-/// Body of `POST /v1/inventory/import`.
+/// Body of `POST /v1/inventory/import`. The array of `items` is also accepted by itself.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = ImportStock, example = json!({"items": [{"sku": "mug-blue", "on_hand": 100}]}))]
@@ -64,22 +65,30 @@ struct Items<'a> {
     line: usize,
 }
 
-pub fn read_lines(file: &Decoded<'_>) -> Result<Plan, Problem> {
-    let mut planner = Planner::new(file.is_guessed);
-    let lines = file.text.lines().flat_map(|line| line.split('\r'));
-    for (at, line) in lines.map(|line| line.trim_start_matches('\u{feff}').trim()).enumerate() {
-        if !line.is_empty() {
-            planner.begin_row()?;
+pub fn read_lines(text: &str) -> Result<Plan, Problem> {
+    let mut planner = Planner::default();
+    let lines = text.lines().flat_map(|line| line.split('\r'));
+    for (at, line) in lines.map(trim).enumerate() {
+        if line.is_empty() {
+            continue;
+        }
+        planner.begin_row()?;
+        if line.starts_with('{') && line.ends_with('}') {
             _ = row(&mut planner, at + 1, line);
+        } else {
+            let what = "is not one whole object, as JSON Lines requires; send other JSON as application/json";
+            planner.wrong("", Position { value: Some(line), ..Position::line(at + 1) }, what);
         }
     }
     planner.finish()
 }
 
-pub fn read_object(file: &Decoded<'_>) -> Result<Plan, Problem> {
-    let body: Body = parse(file.text.as_bytes())?;
-    let (mut planner, rest) = (Planner::new(file.is_guessed), body.items.get());
-    let line = 1 + line_ends(file.text.split('[').next().unwrap_or_default());
+pub fn read_document(text: &str) -> Result<Plan, Problem> {
+    let is_array = text.trim_start().starts_with('[');
+    let items: Box<RawValue> = if is_array { parse(text.as_bytes())? } else { parse::<Body>(text.as_bytes())?.items };
+    let mut planner = Planner::default();
+    let rest = items.get();
+    let line = 1 + line_ends(text.split('[').next().unwrap_or_default());
     let read = serde_json::Deserializer::from_str(rest).deserialize_seq(Items { planner: &mut planner, rest, line });
     read.map_err(|_| Errors::only("items", Position::default(), "must be a list"))??;
     planner.finish()
@@ -108,6 +117,11 @@ impl<'de> Visitor<'de> for Items<'_> {
 
 /// `None` after an error.
 fn row(planner: &mut Planner, line: usize, json: &str) -> Option<()> {
+    if !json.starts_with('{') {
+        let what = "must be an object with `sku`, and with `on_hand` or `counted`";
+        planner.wrong("", Position { value: Some(json), ..Position::line(line) }, what);
+        return None;
+    }
     let item = parse::<Item>(json.as_bytes()).map_err(|problem| unreadable(planner, line, &problem)).ok()?;
     let at = Position { line: Some(line), column: Some("sku"), value: Some(&item.sku) };
     let sku = planner.sku(&item.sku, at);
@@ -125,11 +139,7 @@ fn row(planner: &mut Planner, line: usize, json: &str) -> Option<()> {
         None => None,
     };
     planner.plan.answer.columns.entry("sku").or_insert_with(|| "sku".into());
-    planner.add(
-        Row { line, sku: sku?, units: Some(units?), sold: 0, is_count: item.counted.is_some(), backorder_limit },
-        "",
-        at,
-    );
+    planner.add(Row::new(line, sku?, Some(units?), item.counted.is_some(), backorder_limit), "", at);
     Some(())
 }
 

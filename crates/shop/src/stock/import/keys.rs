@@ -1,12 +1,15 @@
 //! Compares the headers of a table with lists of names. A list has spaces between its names, and each name is written
 //! as [`column_key`] writes it.
 
-use quorate_http::table::{Record, column_key};
+use quorate_http::table::{Record, column_key, is_undecoded};
 
 /// The key of every header that is a question. WooCommerce's `In stock?` holds yes or no.
 pub const QUESTION: &str = "?";
 /// Ends of names that do not change their meaning, as in `Quantity (pcs)`.
 const SUFFIXES: [&str; 7] = ["noteditable", "pcs", "pieces", "units", "stk", "stuck", "ea"];
+
+/// The letters that stand for those with an accent in a key.
+const ACCENTED: [&str; 8] = ["a", "c", "e", "i", "n", "o", "u", "ß"];
 
 /// The key of each column of a table.
 #[derive(Debug, Clone)]
@@ -48,7 +51,12 @@ impl Keys {
     }
 }
 
+/// A letter that could not be decoded matches any letter with an accent. The import would otherwise ignore a damaged
+/// header such as `Gezählt`, and read another column in its place.
 pub fn is_among(key: &str, names: &str) -> bool {
+    if is_undecoded(key) {
+        return ACCENTED.iter().any(|letter| is_among(&key.replace(char::REPLACEMENT_CHARACTER, letter), names));
+    }
     let is_name = |name: &str| key.strip_prefix(name).is_some_and(|rest| rest.is_empty() || SUFFIXES.contains(&rest));
     names.split_whitespace().any(is_name)
 }

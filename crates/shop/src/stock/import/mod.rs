@@ -7,15 +7,20 @@
 //!
 //! The export of another shop is the exception: an error in a cell refuses only its SKU. Such a shop allows rows that
 //! we do not, and they would be in each of its exports again.
+//!
+//! A row with two meanings also refuses only its SKU, in any file (`doubts`, `new_skus`). A warning never reports a
+//! doubt: it says how the import got a number.
 
 mod answer;
 mod columns;
+mod doubts;
 mod excluded;
 mod flags;
 mod json;
 mod keys;
 mod labels;
 mod named;
+mod new_skus;
 mod plan;
 mod source;
 mod table;
@@ -35,10 +40,11 @@ use axum::{
     http::Uri,
     response::{IntoResponse, Response},
 };
+use doubts::Doubts;
 use futures::{StreamExt, stream};
 use named::NamedColumns;
 use plan::{Plan, Row};
-use quorate_entity::Condition;
+use quorate_entity::{Condition, Versions};
 use quorate_http::{
     Api, Routes,
     conditions::Conditions,
@@ -47,7 +53,10 @@ use quorate_http::{
     reply, routes,
     table::{Syntax, Upload},
 };
-use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Consistency, Unavailable};
+use quorate_runtime::{
+    __private::Attempts,
+    cluster::{AskError, AskOptions, Cluster, Consistency, Unavailable},
+};
 use std::time::Duration;
 
 /// Maximum number of SKUs that an import changes at the same time.
@@ -57,6 +66,12 @@ const SHORT_ROWS_MAX: usize = 1000;
 const RETRIES_MAX: u32 = 8;
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
+/// The result of one row, unless the stock itself rejects it.
+enum Imported {
+    Set(Box<Changed>),
+    Refused(RefusedRow),
+}
+
 pub fn routes() -> Routes {
     routes![import]
 }
@@ -64,9 +79,10 @@ pub fn routes() -> Routes {
 /// Set the units of many SKUs.
 ///
 /// New SKUs are created, and a `backorder_limit` that is absent stays. The body is JSON, JSON Lines (`application/jsonl`), or
-/// a table with a header, such as an export of this API, Shopify, WooCommerce, Odoo, Square, Loyverse or Magento. If a
-/// row is wrong or ambiguous, none is imported. In the export of another shop, only that row's SKU is refused. Each SKU
-/// changes by itself: send the request again after 429 or 5xx.
+/// a table with a header, such as an export of this API or of another shop. It is in UTF-8, unless it has a byte order mark
+/// or the content type has a `charset`. If a row is wrong, none is imported. In the export of another shop, only that row's
+/// SKU is refused. So is a SKU whose row has two meanings: check `refused`. Each SKU changes by itself: send the request
+/// again after 429 or 5xx.
 #[utoipa::path(
     post, operation_id = "import_stock", path = "/v1/inventory/import", tag = "inventory",
     params(KeyHeader, ImportParams, NamedColumns),
@@ -105,9 +121,9 @@ pub async fn import(
 
 fn read(upload: &Upload, named: &NamedColumns) -> Result<Plan, Problem> {
     match upload.decode()? {
-        (decoded, Syntax::Delimited) => table::read(&decoded, named),
-        (decoded, Syntax::Json) => named.refuse_for_json().and_then(|()| json::read_object(&decoded)),
-        (decoded, Syntax::JsonLines) => named.refuse_for_json().and_then(|()| json::read_lines(&decoded)),
+        (text, Syntax::Delimited) => table::read(&text, named),
+        (text, Syntax::Json) => named.refuse_for_json().and_then(|()| json::read_document(&text)),
+        (text, Syntax::JsonLines) => named.refuse_for_json().and_then(|()| json::read_lines(&text)),
     }
 }
 
@@ -126,25 +142,32 @@ async fn skip_totals(cluster: &Cluster, plan: &mut Plan) -> Result<(), Problem> 
 }
 
 /// Without `options` it is a dry run. Also returns true if the whole answer is a replay.
-async fn apply(cluster: &Cluster, plan: Plan, options: Option<AskOptions>) -> Result<(ImportedStock, bool), Problem> {
-    let Plan { rows, mut answer, .. } = plan;
-    let mut replayed = !rows.is_empty() && options.as_ref().is_some_and(|options| options.idempotency.is_some());
-    let retries = if rows.len() > SHORT_ROWS_MAX { RETRIES_MAX } else { 0 };
+async fn apply(
+    cluster: &Cluster,
+    mut plan: Plan,
+    options: Option<AskOptions>,
+) -> Result<(ImportedStock, bool), Problem> {
+    let retries = if plan.rows.len() > SHORT_ROWS_MAX { RETRIES_MAX } else { 0 };
+    new_skus::refuse_doubtful(cluster, &mut plan, retries).await.map_err(|error| interrupted(error, 0))?;
+    let Plan { rows, mut answer, doubts, .. } = plan;
+    let doubts = &doubts;
     let results = stream::iter(rows).map(|row| {
         let (cluster, options) = (cluster.clone(), options.clone());
         async move {
-            let result = Box::pin(set(&cluster, &row, options, retries)).await;
+            let result = Box::pin(import_row(&cluster, &row, doubts, options, retries)).await;
             (row, result)
         }
     });
     // In the order of the file, so that a replay lists the same rows.
     let mut results = results.buffered(SKUS_IN_PROGRESS);
+    let mut replays = 0;
     while let Some((row, result)) = results.next().await {
         match result {
-            Ok(changed) => {
-                replayed &= changed.replayed;
-                answer.add(&row, changed);
+            Ok(Imported::Set(changed)) => {
+                replays += usize::from(changed.replayed);
+                answer.add(&row, *changed);
             }
+            Ok(Imported::Refused(refused)) => answer.refused.push(refused),
             // Nothing changed, so it makes no difference whether it was refused before.
             Err(AskError::Rejected(reason) | AskError::RejectedBefore(reason)) => {
                 answer.refused.push(refusal(row.sku, &reason));
@@ -153,32 +176,70 @@ async fn apply(cluster: &Cluster, plan: Plan, options: Option<AskOptions>) -> Re
         }
     }
     answer.refused.sort_unstable_by(|one, other| (&one.sku, &one.detail).cmp(&(&other.sku, &other.detail)));
-    Ok((answer, replayed))
+    let is_replay = replays > 0 && replays == answer.imported;
+    Ok((answer, is_replay))
+}
+
+async fn import_row(
+    cluster: &Cluster,
+    row: &Row,
+    doubts: &Doubts,
+    options: Option<AskOptions>,
+    retries: u32,
+) -> Result<Imported, AskError<Rejection>> {
+    let doubt = with_retries(retries, || doubts.of_quantity(cluster, row)).await?;
+    let has_key = options.as_ref().is_some_and(|options| options.idempotency.is_some());
+    let condition = match doubt {
+        None => Condition::default(),
+        // An earlier attempt may have set the SKU before the doubt arose. No version meets this condition, so the
+        // command can only get that attempt's answer again.
+        Some(_) if has_key => Condition { one_of: Some(Versions::Listed(Vec::new())), none_of: None },
+        Some(refused) => return Ok(Imported::Refused(refused)),
+    };
+    let result = with_retries(retries, || set(cluster, row, options.clone(), condition.clone())).await;
+    match (result, doubt) {
+        (Err(AskError::VersionMismatch { .. }), Some(refused)) => Ok(Imported::Refused(refused)),
+        (result, _) => result.map(|changed| Imported::Set(Box::new(changed))),
+    }
+}
+
+/// Repeats a call while the cluster is unavailable for a short time. If the outcome of one attempt is unknown, the error
+/// of a later attempt does not replace that error.
+async fn with_retries<T, E, F>(retries: u32, call: impl Fn() -> F) -> Result<T, AskError<Rejection>>
+where
+    F: Future<Output = Result<T, E>>,
+    E: Into<AskError<Rejection>>,
+{
+    let mut attempts = Attempts::default();
+    let mut attempt = 0;
+    loop {
+        let error = match call().await.map_err(Into::into) {
+            Err(AskError::Unavailable(error)) => error,
+            result => return result,
+        };
+        let is_brief = matches!(
+            error,
+            Unavailable::NoQuorum { .. }
+                | Unavailable::OutcomeUnknown { .. }
+                | Unavailable::Overloaded { .. }
+                | Unavailable::TooOld { .. }
+                | Unavailable::SettingDiffers { .. }
+        );
+        let error = attempts.failed(error);
+        if !is_brief || attempt == retries {
+            return Err(error.into());
+        }
+        attempt += 1;
+        tokio::time::sleep(RETRY_PAUSE * attempt).await;
+    }
 }
 
 async fn set(
     cluster: &Cluster,
     row: &Row,
     options: Option<AskOptions>,
-    retries: u32,
+    condition: Condition,
 ) -> Result<Changed, AskError<Rejection>> {
-    let mut attempt = 0;
-    loop {
-        match set_once(cluster, row, options.clone()).await {
-            Err(AskError::Unavailable(
-                Unavailable::NoQuorum { .. }
-                | Unavailable::OutcomeUnknown { .. }
-                | Unavailable::Overloaded { .. }
-                | Unavailable::TooOld { .. }
-                | Unavailable::SettingDiffers { .. },
-            )) if attempt < retries => attempt += 1,
-            result => return result,
-        }
-        tokio::time::sleep(RETRY_PAUSE * attempt).await;
-    }
-}
-
-async fn set_once(cluster: &Cluster, row: &Row, options: Option<AskOptions>) -> Result<Changed, AskError<Rejection>> {
     let mut setting = row.setting();
     // The stock takes its unshipped units off a count. Those that the file has as sold are left out already.
     if row.sold > 0
@@ -188,7 +249,7 @@ async fn set_once(cluster: &Cluster, row: &Row, options: Option<AskOptions>) -> 
         *counted += row.sold.min(survey.unshipped);
     }
     match options {
-        Some(options) => change::set(cluster, &row.sku, setting, options, Condition::default()).await,
+        Some(options) => change::set(cluster, &row.sku, setting, options, condition).await,
         None => change::preview(cluster, &row.sku, setting).await,
     }
 }

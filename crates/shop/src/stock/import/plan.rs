@@ -1,10 +1,10 @@
 //! The checked rows of a file, one per SKU. The readers of tables and of JSON share these rules.
 
-use super::{ImportedStock, RefusedRow};
+use super::{ImportedStock, RefusedRow, doubts::Doubts};
 use crate::stock::{ON_HAND_MAX, Setting, Units, sku};
 use quorate_http::{
     problem::Problem,
-    table::{Errors, Position, excerpt},
+    table::{Errors, Position, UNDECODED, excerpt, is_undecoded},
 };
 use std::collections::HashMap;
 
@@ -20,6 +20,7 @@ pub struct Plan {
     pub totals: Vec<Row>,
     /// What is known before the stocks answer.
     pub answer: ImportedStock,
+    pub doubts: Doubts,
 }
 
 #[derive(Debug)]
@@ -30,6 +31,8 @@ pub struct Row {
     pub units: Option<i64>,
     /// The units that another shop has sold. They are not part of `units`.
     pub sold: u64,
+    /// The units of a count that the file has as sold or set aside. They are part of `units`.
+    pub withheld: u64,
     pub is_count: bool,
     pub backorder_limit: Option<i64>,
 }
@@ -41,7 +44,6 @@ pub struct Planner {
     errors: Errors,
     /// Number of rows that have begun.
     begun: usize,
-    is_guessed: bool,
     /// The index of each SKU in the plan, and the number of its first location.
     skus: HashMap<String, (usize, usize)>,
     locations: HashMap<[u8; 32], usize>,
@@ -54,6 +56,16 @@ pub struct Planner {
 }
 
 impl Row {
+    /// A row of which no unit is sold or set aside.
+    pub fn new(line: usize, sku: String, units: Option<i64>, is_count: bool, backorder_limit: Option<i64>) -> Self {
+        Self { line, sku, units, sold: 0, withheld: 0, is_count, backorder_limit }
+    }
+
+    /// The row's SKU stays as it is. `what` continues a sentence that begins with the SKU.
+    pub fn refusal(&self, reason: &'static str, what: &str) -> RefusedRow {
+        RefusedRow { sku: self.sku.clone(), reason, detail: format!("line {}: `{}` {what}", self.line, self.sku) }
+    }
+
     pub fn setting(&self) -> Setting {
         let kind = if self.is_count { Units::Counted } else { Units::OnHand };
         let units = self.units.map(|units| kind(units.max(0).unsigned_abs()));
@@ -63,11 +75,6 @@ impl Row {
 }
 
 impl Planner {
-    /// `is_guessed` is true if the encoding of the file is not known.
-    pub fn new(is_guessed: bool) -> Self {
-        Self { is_guessed, ..Self::default() }
-    }
-
     /// Begins the next row. Beyond a limit, the rest of the file is not read.
     pub fn begin_row(&mut self) -> Result<(), Problem> {
         self.begun += 1;
@@ -83,13 +90,21 @@ impl Planner {
 
     /// Adds an error of the current row, or of one of its fields.
     pub fn wrong(&mut self, field: &str, at: Position<'_>, what: &str) {
+        let what = if at.value.is_some_and(is_undecoded) { UNDECODED } else { what };
         self.refuse("invalid-row", field, at, what);
     }
 
     fn refuse(&mut self, reason: &'static str, field: &str, at: Position<'_>, what: &str) {
-        let Some(sku) = &self.confined_to else { return self.refuse_file(field, at, what) };
-        self.refused.entry(sku.clone()).or_insert_with(|| {
-            let detail = Errors::only(field, at, what).errors.into_iter().map(|error| error.detail).collect();
+        match self.confined_to.clone() {
+            Some(sku) => self.refuse_sku(&sku, reason, at, what),
+            None => self.refuse_file(field, at, what),
+        }
+    }
+
+    /// Leaves one SKU as it is, in any kind of file.
+    pub fn refuse_sku(&mut self, sku: &str, reason: &'static str, at: Position<'_>, what: &str) {
+        self.refused.entry(sku.to_owned()).or_insert_with(|| {
+            let detail = Errors::only("", at, what).errors.into_iter().map(|error| error.detail).collect();
             RefusedRow { sku: excerpt(sku), reason, detail }
         });
     }
@@ -103,13 +118,7 @@ impl Planner {
     /// The SKU as it is stored, or `None` after an error.
     pub fn sku(&mut self, text: &str, at: Position<'_>) -> Option<String> {
         let sku = sku::normal(text);
-        // Western words do not have three special letters in a row.
-        let is_garbled = || sku.split(|c: char| c.is_ascii()).any(|run| run.chars().count() > 2);
-        let checked = match self.is_guessed && is_garbled() {
-            true => Err("is in an unknown encoding; save the file as UTF-8, or send its `charset`".to_owned()),
-            false => sku::check(&sku),
-        };
-        checked.map(|()| sku).map_err(|what| self.wrong("sku", at, &what)).ok()
+        sku::check(&sku).map(|()| sku).map_err(|what| self.wrong("sku", at, &what)).ok()
     }
 
     /// The number if it is in range, or `None` after an error.
@@ -132,10 +141,6 @@ impl Planner {
         let next = self.locations.len();
         let location = *self.locations.entry(blake3::hash(location.as_bytes()).into()).or_insert(next);
         let Some(&(index, first_location)) = self.skus.get(&row.sku) else {
-            if self.is_guessed && !row.sku.is_ascii() {
-                let detail = "the file was read as Windows-1252; check the letters of this SKU";
-                self.plan.answer.warnings.note(row.line, &row.sku, "encoding", detail);
-            }
             self.skus.insert(row.sku.clone(), (self.plan.rows.len(), location));
             return self.plan.rows.push(row);
         };
@@ -150,6 +155,7 @@ impl Planner {
         }
         first.units = [first.units, row.units].into_iter().flatten().reduce(i64::saturating_add);
         first.sold = first.sold.saturating_add(row.sold);
+        first.withheld = first.withheld.saturating_add(row.withheld);
         first.backorder_limit = first.backorder_limit.or(row.backorder_limit);
         let detail = format!("the units of this location were added to those of line {}", first.line);
         self.plan.answer.warnings.note(row.line, &row.sku, "locations", &detail);

@@ -16,6 +16,19 @@ const WOOCOMMERCE_UNITS: &str = "lager magazzino stanmagazynowy lagersaldo lager
 const LOYVERSE_UNITS: &str = "instock eninventario enstock emestoque auflager";
 pub const LOYVERSE_TRACKING: &str = "trackstock seguirelinventario";
 const TRANSLATED_TYPE: &str = "typ tipo rodzaj тип";
+/// The programs that their headers alone identify. A table needs one header of each list. The first match counts.
+const SIGNATURES: [(Source, &[&str]); 6] = [
+    (Source::Export, &["backorderlimit", "reserved"]),
+    (Source::Medusa, &["producthandle variantmanageinventory", "variantsku"]),
+    (Source::Wix, &["handleid handle", "fieldtype"]),
+    (Source::Squarespace, &["productidnoneditable variantidnoneditable"]),
+    (Source::Etsy, &["currencycode", "materials variation1type"]),
+    (Source::Shopify, &["urlhandle variantsku onhandcurrent"]),
+];
+/// Words in place of a quantity, for a product whose units nobody counts.
+const NOT_TRACKED: &str = "notstocked parent unlimited infinite instock nottracked untracked";
+/// Words in place of the quantity 0.
+const SOLD_OUT: &str = "outofstock soldout";
 
 /// The program that wrote a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,6 +41,10 @@ pub enum Source {
     Square,
     Loyverse,
     Magento,
+    Medusa,
+    Wix,
+    Squarespace,
+    Etsy,
     Unknown,
 }
 
@@ -47,10 +64,8 @@ impl Source {
         let has_woocommerce_columns = keys.has(QUESTION) && (keys.has("id type") || keys.has(TRANSLATED_TYPE))
             || keys.has("id") && keys.has(TRANSLATED_TYPE) && keys.has(WOOCOMMERCE_UNITS)
             || (0..keys.0.len()).any(is_stock_status);
-        if keys.has("backorderlimit") && keys.has("reserved") {
-            Self::Export
-        } else if keys.has("urlhandle variantsku onhandcurrent") {
-            Self::Shopify
+        if let Some((source, _)) = SIGNATURES.iter().find(|(_, lists)| lists.iter().all(|names| keys.has(names))) {
+            *source
         } else if keys.has(LOYVERSE_TRACKING) && has_stores {
             Self::Loyverse
         } else if keys.has("handle") {
@@ -85,6 +100,20 @@ impl Source {
             Self::Odoo => "qtyavailable cantidaddisponible quantitedisponible quantitadisponibile",
             _ => "",
         }
+    }
+
+    /// True if this key is the program's own header for the units that are not sold.
+    pub fn is_unsold(self, key: &str) -> bool {
+        let names = match self {
+            Self::Export | Self::WooCommerce => return true,
+            Self::Shopify | Self::Medusa => "variantinventoryqty variantinventoryquantity inventoryquantity",
+            Self::Loyverse => LOYVERSE_UNITS,
+            Self::Magento | Self::Etsy => "qty quantity",
+            Self::Wix => "inventory",
+            Self::Squarespace => "stock",
+            Self::Odoo | Self::Square | Self::Unknown => "",
+        };
+        is_among(key, names)
     }
 
     /// Names of the location that mean something else in other tables.
@@ -125,12 +154,14 @@ impl Source {
 
     /// True if a cell of units says that the product has no stock of its own.
     pub fn is_not_tracked(self, cell: &str) -> bool {
-        let is = |word: &str| cell.eq_ignore_ascii_case(word);
-        is("not stocked") || is("parent") || self == Self::Square && is("no")
+        is_word(cell, NOT_TRACKED) || cell == "∞" || self == Self::Square && is_word(cell, "no")
     }
 
     /// Reads a cell of the column with this header. Loyverse writes three decimals, so its `8.000` is not ambiguous.
     pub fn number(self, header: &str, cell: &str) -> Result<i64, &'static str> {
+        if is_word(cell, SOLD_OUT) {
+            return Ok(0);
+        }
         let cell = text::unescape(cell).unwrap_or(cell);
         let is_of_loyverse = self == Self::Loyverse && (header.ends_with(']') || column_key(header) == "instock");
         match cell.split_once('.') {
@@ -143,6 +174,10 @@ impl Source {
 /// The reference in Odoo's name of a product, such as `[MUG-1] Mug`.
 pub fn reference_in(name: &str) -> Option<&str> {
     name.strip_prefix('[')?.split_once("] ").map(|(reference, _)| reference)
+}
+
+fn is_word(cell: &str, words: &str) -> bool {
+    cell.starts_with(char::is_alphabetic) && is_among(&column_key(cell), words)
 }
 
 fn strip_start<'a>(text: &'a str, start: &str) -> Option<&'a str> {

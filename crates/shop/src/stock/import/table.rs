@@ -2,15 +2,16 @@
 
 use super::{
     columns::{Columns, Header},
+    doubts::{self, UNCLEAR_QUANTITY},
     labels::{self, Label},
     named::NamedColumns,
     plan::{Plan, Planner, Row},
     source::{self, Source},
-    unknown,
+    unknown::{self, NAME_UNITS},
 };
 use quorate_http::{
     problem::Problem,
-    table::{Decoded, Position, Record, SEPARATORS, Table, excerpt, text},
+    table::{Position, Record, SEPARATORS, Table, UNDECODED, is_undecoded, text},
 };
 use std::collections::HashMap;
 
@@ -28,11 +29,11 @@ struct Reader<'a> {
 }
 
 /// The plan and its errors both have the headers of the table, so that the caller can name other columns.
-pub fn read(file: &Decoded<'_>, named: &NamedColumns) -> Result<Plan, Problem> {
-    let table = Table::find(&file.text, |row| Header::of(row, named).is_complete());
-    let table = table.ok_or_else(|| unknown::no_header(&file.text, named))?;
+pub fn read(file: &str, named: &NamedColumns) -> Result<Plan, Problem> {
+    let table = Table::find(file, |row| Header::of(row, named).is_complete());
+    let table = table.ok_or_else(|| unknown::no_header(file, named))?;
     let headers = unknown::headers(&table.header);
-    match read_rows(table, named, file.is_guessed) {
+    match read_rows(table, named) {
         Ok(mut plan) => {
             plan.answer.headers = headers;
             Ok(plan)
@@ -41,11 +42,13 @@ pub fn read(file: &Decoded<'_>, named: &NamedColumns) -> Result<Plan, Problem> {
     }
 }
 
-fn read_rows(Table { header, records }: Table<'_>, named: &NamedColumns, is_guessed: bool) -> Result<Plan, Problem> {
-    let (columns, mut planner) = (Columns::of(Header::of(&header, named), records.clone())?, Planner::new(is_guessed));
+fn read_rows(Table { header, records }: Table<'_>, named: &NamedColumns) -> Result<Plan, Problem> {
+    let columns = Columns::of(Header::of(&header, named), records.clone())?;
+    let mut planner = Planner::default();
+    planner.plan.doubts = columns.doubts(&header);
     planner.plan.answer.columns = columns.by_field(&header);
-    for (reason, detail) in columns.warnings(&header) {
-        planner.plan.answer.warnings.note(header.line, "", reason, &detail);
+    if let Some(detail) = columns.locations_note(&header) {
+        planner.plan.answer.warnings.note(header.line, "", "locations", &detail);
     }
     let mut reader = Reader { header, columns, planner, sums: [0; 2], subtracted: HashMap::new() };
     for record in records {
@@ -93,7 +96,7 @@ impl Reader<'_> {
             None => None,
         };
         let is_count = self.columns.units.is_count;
-        self.add(Row { line: record.line, sku: sku?, units: units?, sold: 0, is_count, backorder_limit }, record);
+        self.add(Row::new(record.line, sku?, units?, is_count, backorder_limit), record);
         Some(())
     }
 
@@ -145,37 +148,61 @@ impl Reader<'_> {
             return;
         }
         self.sums = self.sums.map(|sum| sum.saturating_add(row.units.unwrap_or_default()));
-        for (reason, detail) in self.columns.flags.warnings(record).filter(|_| row.units > Some(0)) {
-            self.planner.plan.answer.warnings.note(row.line, &row.sku, reason, detail);
+        if row.units > Some(0) {
+            self.apply_flags(&mut row, record);
         }
         self.exclude_units(&mut row, record);
         let location: Vec<_> = self.columns.location.iter().map(|column| record.cell(*column)).collect();
         self.planner.add(row, &location.join("\n"), position(&self.header, record, self.columns.sku));
     }
 
-    /// Leaves out the units that the other program has sold or set aside, or warns that they are offered.
+    /// Follows the columns that say what the units of a row mean.
+    fn apply_flags(&mut self, row: &mut Row, record: &Record<'_>) {
+        if self.columns.flags.is_out_of_stock(record) {
+            row.units = Some(0);
+            let detail = "the file marks these units as out of stock, so they were left out";
+            self.planner.plan.answer.warnings.note(row.line, &row.sku, "out-of-stock", detail);
+        } else if let Some(column) = self.columns.flags.other_unit(record)
+            && !self.columns.are_units_named
+        {
+            let what = format!("says that the quantity may not be in pieces; to import it as it is, {NAME_UNITS}");
+            self.planner.refuse_sku(&row.sku, UNCLEAR_QUANTITY, position(&self.header, record, column), &what);
+        }
+    }
+
+    /// Leaves out the units that the other program has sold or set aside, if the quantity is known to contain them.
     fn exclude_units(&mut self, row: &mut Row, record: &Record<'_>) {
         let Columns { excluded, source, .. } = &self.columns;
         let Some(units) = &mut row.units else { return };
-        let detail = match (excluded.units(*source, &self.header, record), excluded.is_subtracted) {
-            (Ok((0, _)), _) => return,
+        match (excluded.units(*source, &self.header, record), excluded.is_subtracted) {
+            (Ok((0, _)), _) => {}
             (Ok((count, sold)), true) => {
                 row.sold = sold.unsigned_abs();
                 *units = units.saturating_sub(count);
                 *self.subtracted.entry(row.sku.clone()).or_default() += i128::from(count);
-                format!("{count} units are sold or set aside, and were left out")
+                let detail = format!("{count} units are sold or set aside, and were left out");
+                self.planner.plan.answer.warnings.note(row.line, &row.sku, "committed", &detail);
             }
             (Err(column), true) => {
-                return self.planner.wrong("", position(&self.header, record, column), "must be a whole number");
+                self.planner.wrong("", position(&self.header, record, column), "must be a whole number");
             }
-            (Ok((count, _)), false) => format!(
-                "the file has {count} units as sold or set aside; if its quantity contains them, they can be sold again"
-            ),
+            _ if *units <= 0 => {}
+            _ if self.columns.are_units_named => {
+                let detail = "the file shows units as sold or set aside; the chosen column was imported as it is";
+                self.planner.plan.answer.warnings.note(row.line, &row.sku, "committed", detail);
+            }
+            // They may be the shop's own unshipped units, which every count leaves out.
+            (Ok((count, _)), false) if row.is_count => row.withheld = count.unsigned_abs(),
+            (Ok((count, _)), false) => {
+                let what = format!("`{}` {}", row.sku, doubts::withheld(count.unsigned_abs()));
+                self.planner.refuse_sku(&row.sku, UNCLEAR_QUANTITY, Position::line(row.line), &what);
+            }
             (Err(column), false) => {
-                format!("`{}` may exclude units, but has no number", excerpt(self.header.cell(column)))
+                let what =
+                    format!("may mean that units are set aside, but is not a number; correct it, or {NAME_UNITS}");
+                self.planner.refuse_sku(&row.sku, UNCLEAR_QUANTITY, position(&self.header, record, column), &what);
             }
-        };
-        self.planner.plan.answer.warnings.note(row.line, &row.sku, "committed", &detail);
+        }
     }
 
     /// Skips the total of a SKU's locations, and refuses a row that may be one.
@@ -185,6 +212,10 @@ impl Reader<'_> {
         let is_sum = row.units.is_some_and(|units| units != 0 && sum == Some(units.into()));
         for (index, &column) in self.columns.location.iter().enumerate() {
             let cell = record.cell(column);
+            if is_undecoded(cell) {
+                self.planner.wrong("location", position(&self.header, record, column), UNDECODED);
+                return None;
+            }
             // A bin is often empty.
             let is_unnamed_sum = index == 0 && cell.is_empty() && is_sum;
             match (Label::of_cell(cell), is_sum) {

@@ -11,13 +11,15 @@ use std::collections::HashSet;
 
 const QUANTITY: &str = "onhand onhandcurrent quantityonhand qtyonhand onhandquantity onhandqty stockonhand unitsonhand \
                         quantity qty stock stockquantity stockqty stocklevel currentstock inventory inventoryquantity \
-                        inventoryqty variantinventoryqty bestand lagerbestand menge anzahl quantite cantidad \
-                        existencias inventario quantita giacenza voorraad aantal quantidade estoque";
+                        inventoryqty variantinventoryqty variantinventoryquantity bestand lagerbestand menge anzahl \
+                        quantite cantidad existencias inventario quantita giacenza voorraad aantal quantidade estoque";
 const COUNTS: &str = "counted count countedquantity countedqty stockcount physicalcount shelfcount onshelf gezahlt \
                       istbestand inventurbestand zahlmenge compte contado geteld";
 const NEW: &str = "onhandnew";
 /// These names count only if the header has no other name of a quantity.
 const AVAILABLE: &str = "instock unitsinstock available availablequantity quantityavailable units verfugbar disponible";
+/// Names that exclude sold units in every table.
+const UNSOLD: &str = "onhand available availablequantity quantityavailable verfugbar disponible";
 
 /// The columns whose units are added up.
 #[derive(Debug, Default)]
@@ -29,6 +31,8 @@ pub struct Units {
     pub total: Option<usize>,
     /// True if the units include those that are sold and not shipped.
     pub is_count: bool,
+    /// The column, if its header does not say whether it includes those units. `Quantity` is such a header.
+    pub unclear: Option<usize>,
 }
 
 impl Units {
@@ -65,7 +69,10 @@ impl Units {
             header.only("quantity", &[other.current, current])?;
         }
         let new = header.only("quantity", &header.free.all(NEW))?.filter(|at| *at != current);
-        Ok(Self { columns: vec![UnitsColumn { current, new }], is_count: is_count(header, current), ..Self::default() })
+        let is_count = is_count(header, current);
+        let is_clear = is_count || header.keys.is(current, UNSOLD) || header.source.is_unsold(&header.keys.0[current]);
+        let unclear = (!is_clear).then_some(current);
+        Ok(Self { columns: vec![UnitsColumn { current, new }], is_count, unclear, ..Self::default() })
     }
 
     /// Refuses a column that may not be a location of its own.

@@ -1,9 +1,9 @@
 //! Explains why a table has no header that an import can read, and lists the headers that the caller can name.
 
-use super::{columns::Header, named::NamedColumns, units::Units};
+use super::{columns::Header, named::NamedColumns, source::Source, units::Units};
 use quorate_http::{
     problem::Problem,
-    table::{Errors, Position, Record, Records, SEPARATORS, excerpt},
+    table::{Errors, Position, Record, Records, SEPARATORS, Syntax, UNDECODED, excerpt, is_undecoded},
 };
 
 /// The header is looked for in this many rows and bytes.
@@ -11,14 +11,15 @@ const ROWS_MAX: usize = 50;
 const BYTES_MAX: usize = 256 << 10;
 /// A longer cell is not offered as the name of a column.
 const HEADER_BYTES_MAX: usize = 256;
-const NAME_SKU: &str = "choose the column of SKUs (`column.sku`)";
-const NAME_UNITS: &str = "choose the column of units (`column.on_hand` or `column.counted`)";
+pub const NAME_SKU: &str = "choose the column of SKUs (`column.sku`)";
+pub const NAME_UNITS: &str = "choose the column of units (`column.on_hand` or `column.counted`)";
 pub const NO_QUANTITIES: &str = "is Shopify's product export without quantities; import Shopify's inventory export \
                                  (Products > Inventory > Export)";
 
 /// True for Shopify's export of products. It has no quantities if the store has several locations.
 pub fn is_product_export(header: &Header<'_>) -> bool {
-    header.keys.has("variantsku urlhandle")
+    header.source == Source::Shopify
+        && (header.keys.has("urlhandle") || header.keys.has("handle") && header.keys.has("variantsku"))
 }
 
 /// The headers of a table, for a response.
@@ -28,6 +29,11 @@ pub fn headers(row: &Record<'_>) -> Vec<String> {
 }
 
 pub fn no_header(text: &str, named: &NamedColumns) -> Problem {
+    if Syntax::of(text) != Syntax::Delimited {
+        let what = "the file is JSON, but its content type is that of a table; send it as application/json, or as \
+                    application/jsonl if it has one object on each line";
+        return Errors::only("items", Position::default(), what);
+    }
     let Some(row) = likely_header(text) else {
         let is_empty = text.chars().all(|c| c.is_whitespace() || SEPARATORS.contains(&c));
         let what =
@@ -37,13 +43,16 @@ pub fn no_header(text: &str, named: &NamedColumns) -> Problem {
     let header = Header::of(&row, named);
     let line = text.split_inclusive('\n').flat_map(|line| line.trim_end_matches(['\r', '\n']).split('\r'));
     let value = line.map(str::trim).nth(row.line - 1);
-    let (field, what) = match (header.missing().next(), header.sku_columns().is_empty(), Units::exist(&header)) {
+    let (field, mut what) = match (header.missing().next(), header.sku_columns().is_empty(), Units::exist(&header)) {
         (Some((parameter, name)), ..) => (parameter, format!("has no column `{}`", excerpt(name))),
         (None, true, true) => ("items", format!("has no known column of SKUs; {NAME_SKU}")),
         (None, false, _) if is_product_export(&header) => ("items", format!("{NO_QUANTITIES}, or {NAME_UNITS}")),
         (None, false, _) => ("items", format!("has no known column of units; {NAME_UNITS}")),
         (None, true, false) => ("items", format!("has no known column of SKUs or units; {NAME_SKU}, and {NAME_UNITS}")),
     };
+    if row.cells.iter().any(|cell| is_undecoded(cell)) {
+        what = format!("{UNDECODED}. As it was read, it {what}");
+    }
     Errors::only(field, Position { value, ..Position::line(row.line) }, &what).with("headers", headers(&row).into())
 }
 
