@@ -58,6 +58,8 @@ enum Of {
     Authorized,
     Captured,
     Held,
+    /// A SKU that nothing needs.
+    Sku,
     /// One shared endpoint, because their number is limited.
     Endpoint,
     TakenEndpoint,
@@ -100,10 +102,12 @@ const TABLE: &[Line] = &[
     ("PATCH /v1/inventory/{sku}", Of::Nothing, r#"{"backorder_limit": 5}"#, 200),
     ("PUT /v1/inventory/{sku}", Of::Nothing, r#"{"on_hand": 1000000}"#, 200),
     ("GET /v1/inventory/{sku}", Of::Nothing, "", 200),
+    ("DELETE /v1/inventory/{sku}", Of::Sku, "", 200),
     ("POST /v1/inventory/{sku}/adjustments", Of::Nothing, r#"{"delta": 1, "reason": "found"}"#, 200),
     ("GET /v1/inventory/{sku}/adjustments", Of::Nothing, "", 200),
     ("POST /v1/reservations", Of::Nothing, RESERVATION, 201),
     ("GET /v1/reservations/{id}", Of::Held, "", 200),
+    ("PATCH /v1/reservations/{id}", Of::Held, r#"{"items": [{"sku": "mug", "quantity": 2}]}"#, 200),
     ("POST /v1/reservations/{id}/commit", Of::Held, "{}", 200),
     ("POST /v1/reservations/{id}/release", Of::Held, "{}", 200),
     ("POST /v1/reservations/{id}/extend", Of::Held, r#"{"ttl": "1h"}"#, 200),
@@ -132,6 +136,11 @@ const TABLE: &[Line] = &[
     ("POST /admin/v1/restore", Of::Nothing, "{}", 415),
     ("DELETE /admin/v1/restore/differences/{key}", Of::Nothing, "", 200),
     ("GET /admin/v1/entities/{type}/{id}", Of::Confirmed, "", 200),
+    ("GET /admin/v1/entities/{type}", Of::Nothing, "", 200),
+    ("GET /admin/v1/entities/{type}/{id}/events", Of::Confirmed, "", 200),
+    ("GET /admin/v1/entities/{type}/{id}/pending", Of::Confirmed, "", 200),
+    // The body is no command of an order. tests/it/http/every_post.rs covers the success case.
+    ("POST /admin/v1/entities/{type}/{id}/commands", Of::Confirmed, "{}", 422),
     ("POST /admin/v1/entities/{type}/{id}/stop", Of::Confirmed, "{}", 200),
     ("POST /admin/v1/entities/{type}/{id}/resume", Of::Confirmed, "{}", 200),
     // The command hosts no actor. tests/it/actors/supervision.rs covers the success case.
@@ -260,7 +269,8 @@ impl<'a> Clients<'a> {
     async fn path(&self, route: &str, of: Of) -> String {
         let (_, template) = route.split_once(' ').expect("a method and a path");
         let id = self.made(of).await;
-        let path = template.replace("{id}", &id).replace("{sku}", "mug").replace("{type}", "order");
+        let sku = if of == Of::Sku { id.as_str() } else { "mug" };
+        let path = template.replace("{id}", &id).replace("{sku}", sku).replace("{type}", "order");
         let path = path.replace("{code}", "no-quorum").replace("{file}", "swagger-ui.css").replace("{name}", "nobody");
         let path = path.replace("{fulfillment}", &format!("{}_1", id.replace("ord_", "ful_")));
         let path =
@@ -282,6 +292,12 @@ impl<'a> Clients<'a> {
                 self.endpoint.get_or_init(make).await.clone()
             }
             Of::Held => self.make("/v1/reservations", RESERVATION).await,
+            Of::Sku => {
+                let sku = format!("typo-{}", self.keys.fetch_add(1, Ordering::Relaxed));
+                let path = format!("/v1/inventory/{sku}");
+                self.send("PUT /v1/inventory/{sku}", &path, r#"{"on_hand": 1}"#, 200, None).await;
+                sku
+            }
             Of::Authorized => {
                 let id = self.make("/v1/payments", PAYMENT).await;
                 self.wait_status("/v1/payments/{id}", &id, "authorized").await;

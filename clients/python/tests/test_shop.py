@@ -210,6 +210,12 @@ def test_a_table_is_imported_after_its_dry_run(app):
     assert app.sync.inventory.get("Krug grün")["on_hand"] == 7
 
 
+def test_the_caller_names_the_charset_of_a_table(app):
+    table = "SKU;Counted\r\nhrnek-červený;7\r\n".encode("cp1250")
+    assert app.sync.inventory.import_table(table, charset="cp1250")["imported"] == 1
+    assert app.sync.inventory.get("hrnek-červený")["on_hand"] == 7
+
+
 def test_the_caller_names_the_columns_of_a_table(app):
     table, columns = b"Part,Left & right\nhinge,4\n", {"sku": "Part", "counted": "Left & right"}
     assert app.sync.inventory.import_table(table, columns=columns, dry_run=True)["columns"] == columns
@@ -231,6 +237,23 @@ def test_payments_and_reservations_without_an_event_loop(app):
     assert app.sync.inventory.get("cup")["available"] == 1
     assert app.sync.inventory.release(held["id"])["status"] == "released"
     assert app.sync.inventory.adjust("cup", delta=-1, reason="broken")["on_hand"] == 2
+
+
+def test_cart_changes_and_its_mistyped_sku_is_removed(app):
+    inventory = app.sync.inventory
+    for sku in ("jug", "jgu"):
+        inventory.put(sku, on_hand=3)
+    cart = inventory.reserve([{"sku": "jgu", "quantity": 1}], ttl="5m")
+    with pytest.raises(ConflictError, match="1 reserved"):
+        inventory.delete("jgu")
+    jugs = [{"sku": "jug", "quantity": 3}]
+    assert inventory.update_reservation(cart["id"], jugs, if_version=cart["version"])["items"] == jugs
+    with pytest.raises(ConflictError):
+        inventory.update_reservation(cart["id"], [{"sku": "jug", "quantity": 4}])
+    assert inventory.reservation(cart["id"])["items"] == jugs
+    inventory.delete("jgu")
+    with pytest.raises(NotFoundError):
+        inventory.get("jgu")
 
 
 SCHEMAS = {

@@ -10,6 +10,7 @@ use super::{
 use crate::counters;
 use quorate::shop::Payment;
 use quorate_chaos::check::account;
+use quorate_net::transport::PROTOCOLS;
 use quorate_shop::payment::Command;
 use serde_json::{Value, json};
 use std::{ops::RangeInclusive, time::Duration};
@@ -29,7 +30,9 @@ const DISPUTE: &str = "staff: a dispute";
 const RESOLVED: &str = "staff: an order is resolved";
 const BACKORDERS: &str = "staff: two backorders compete";
 const CORRECTED: &str = "staff: an invoice is credited, and a payment is undone";
-pub const COUNTERS: &[&str] = &[RACE, BACKORDERS, CORRECTED, CART, DASHBOARD, DISPUTE, RESOLVED];
+const CHANGED: &str = "staff: a cart changes while an order takes it";
+const REMOVED: &str = "staff: a SKU is removed while a cart asks for it";
+pub const COUNTERS: &[&str] = &[CHANGED, REMOVED, RACE, BACKORDERS, CORRECTED, CART, DASHBOARD, DISPUTE, RESOLVED];
 
 /// A confirmed order, with the load's own record of it. Amounts are minor units.
 struct Sale<'a> {
@@ -66,7 +69,48 @@ async fn sell(client: &Client, kind: &str) {
         }
         let is_whole = on_hand + written_off == UNITS * SKUS as i64;
         client.expect(is_whole, || format!("{skus:?} have {on_hand} units, and {written_off} are written off"));
+        if kind == "card" && is_upgraded(client) {
+            remove_sku(client, &format!("typo-{round}")).await;
+        }
     }
+}
+
+/// True if the nodes that are up know that all members have the newest protocol.
+fn is_upgraded(client: &Client) -> bool {
+    let up = client.world.members().into_iter().filter_map(|member| client.world.node(member));
+    up.map(|up| up.cluster.common_protocol()).min() == Some(*PROTOCOLS.end())
+}
+
+/// Of a removal and a cart that compete, exactly one succeeds.
+async fn remove_sku(client: &Client, sku: &str) {
+    counters::count(REMOVED);
+    put_stock(client, &[sku.to_owned()], UNITS).await;
+    let path = format!("/v1/inventory/{sku}");
+    let cart = json!({"items": [{"sku": sku, "quantity": 1}], "ttl": "24h"});
+    let (removal, cart) = tokio::join!(
+        client.write(client.request("DELETE", &path, Value::Null), &[200, 409]),
+        client.write(client.request("POST", "/v1/reservations", cart), &[201, 409]),
+    );
+    let has_one_winner = (removal.status == 200) != (cart.status == 201);
+    client.expect(has_one_winner, || format!("the removal of {sku} gets {removal}, and its cart {cart}"));
+    if cart.status == 201 {
+        let release = format!("/v1/reservations/{}/release", text(&cart.body["id"]));
+        client.write(client.request("POST", &release, json!({})), &[200]).await;
+        client.write(client.request("DELETE", &path, Value::Null), &[200]).await;
+    }
+    let stock = client.get(&path).await;
+    client.expect(stock.status == 404, || format!("{sku} is removed, and a read gets {stock}"));
+}
+
+/// Asks for other quantities, which may be more than there are. Returns the status that a held cart must get, and the
+/// one that it has got.
+async fn change_cart(client: &Client, cart: &Value, skus: &[String]) -> (u16, u16) {
+    let quantities: Vec<_> = skus.iter().map(|_| client.draw(1..=UNITS as u64 + 1)).collect();
+    let lines = skus.iter().zip(&quantities).map(|(sku, quantity)| json!({"sku": sku, "quantity": quantity}));
+    let body = json!({"items": lines.collect::<Vec<_>>()});
+    let request = client.request("PATCH", &format!("/v1/reservations/{}", text(cart)), body);
+    let expected = if quantities.iter().all(|quantity| *quantity <= UNITS as u64) { 200 } else { 409 };
+    (expected, client.write(request, &[expected, 409]).await.status)
 }
 
 async fn put_stock(client: &Client, skus: &[String], on_hand: i64) {
@@ -120,8 +164,16 @@ async fn order_cart(client: &Client, skus: &[String]) -> Value {
     put_stock(client, skus, UNITS).await;
     let held: Vec<_> = skus[1..].iter().map(|sku| json!({"sku": sku, "quantity": client.draw(1..=2)})).collect();
     let cart = client.write(client.request("POST", "/v1/reservations", json!({"items": held, "ttl": "24h"})), &[201]);
-    let order =
-        place(client, skus, json!({"payment_method": "pm_card_ok", "reservation": cart.await.body["id"]})).await;
+    let cart = cart.await.body["id"].clone();
+    let order = place(client, skus, json!({"payment_method": "pm_card_ok", "reservation": cart}));
+    let order = if is_upgraded(client) {
+        counters::count(CHANGED);
+        let (expected, status) = change_cart(client, &cart, &skus[..2]).await;
+        client.expect(status == expected, || format!("a change of {cart} gets {status} instead of {expected}"));
+        tokio::join!(order, change_cart(client, &cart, &skus[1..3])).0
+    } else {
+        order.await
+    };
     client.expect(order["status"] != "rejected", || format!("the order of a cart is {order}"));
     order
 }

@@ -162,6 +162,10 @@ skus = ["mug-blue", "cup"]
 for sku in skus:
     send("PUT", f"/v1/inventory/{sku}", {"on_hand": 1_000_000})
 keep("skus", skus)
+typos = [f"typo-{number}" for number in range(EACH)]
+for sku in typos:
+    send("PUT", f"/v1/inventory/{sku}", {"on_hand": 1})
+keep("skus-to-delete", typos)
 
 send("PUT", "/admin/v1/feed", {"types": ["order", "payment", "stock", "reservation", "document"]})
 # Each route that consumes resources gets its own list, so that routes do not take each other's.

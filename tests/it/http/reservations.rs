@@ -174,3 +174,55 @@ async fn reservations_over_the_same_skus_neither_deadlock_nor_oversell() {
     }
     shop.stop().await;
 }
+
+fn items(items: &[(&str, u32)]) -> Value {
+    json!({"items": wanted(items, "")["items"]})
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cart_changes_or_keeps_its_items_and_a_retry_gets_the_first_answer() {
+    let shop = Shop::start(3).await;
+    shop.stock("mug", 3).await;
+    shop.stock("cup", 5).await;
+    let cart = shop.hold("cart", &[("mug", 2), ("cup", 2)], "15m").await;
+    let patch = |key: &str, body: &Value| shop.send("PATCH", &cart).key(key).json(body);
+    let (more, too_many) = (items(&[("mug", 3)]), items(&[("cup", 1), ("mug", 4)]));
+
+    let changed = patch("more", &more).header("if-match", "\"2\"").await_answer().await.is(200);
+    assert_eq!((changed.text("status"), &changed.body["items"]), ("held", &more["items"]));
+    let refused = patch("too-many", &too_many).header("if-match", changed.header("etag")).await_answer().await.is(409);
+    assert_eq!((refused.text("code"), refused.text("sku")), ("out-of-stock", "mug"));
+    assert_eq!(refused.body["available"], 3);
+    assert_eq!((shop.levels("mug").await, shop.levels("cup").await), ((3, 3, 0), (5, 0, 0)));
+    patch("stale", &more).header("if-match", "\"2\"").await_answer().await.is(412);
+    assert_eq!(patch("empty", &items(&[])).problem().await, (422, "validation-failed".into(), "items".into()));
+    shop.send("PATCH", "/v1/reservations/res_none").json(&more).await_answer().await.is(404);
+
+    shop.stock("mug", 10).await;
+    shop.send("POST", &format!("{cart}/commit")).await_answer().await.is(200);
+    let again = patch("more", &more).header("if-match", "\"2\"").await_answer().await.is(200);
+    assert_eq!((&again.body, again.header("idempotent-replayed")), (&changed.body, "true"));
+    let again = patch("too-many", &too_many).await_answer().await.is(409);
+    assert_eq!((again.text("code"), again.header("idempotent-replayed")), ("out-of-stock", "true"));
+    assert_eq!(patch("late", &more).await_answer().await.is(409).text("state"), "committed");
+    assert_eq!(shop.levels("mug").await, (7, 0, 3));
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_changes_of_a_cart_take_turns() {
+    let shop = Shop::start(3).await;
+    shop.stock("mug", 10).await;
+    let cart = shop.hold("cart", &[("mug", 1)], "15m").await;
+    let bodies: Vec<_> = (2..=5).map(|quantity| items(&[("mug", quantity)])).collect();
+    let change = |(at, body): (usize, &Value)| {
+        shop.send_to(at % 3, "PATCH", &cart).key(&format!("change-{at}")).json(body).await_answer()
+    };
+    let answers = join_all(bodies.iter().enumerate().map(change)).await;
+    let answers: Vec<_> = answers.into_iter().map(|answer| answer.is(200).body).collect();
+    assert!(answers.iter().zip(&bodies).all(|(answer, body)| answer["items"] == body["items"]), "{answers:?}");
+    let last = answers.iter().max_by_key(|answer| answer["version"].as_u64()).expect("four answers");
+    assert_eq!(shop.get(&cart).await_answer().await.is(200).body, *last);
+    assert_eq!(last["items"][0]["quantity"], shop.levels("mug").await.1);
+    shop.stop().await;
+}

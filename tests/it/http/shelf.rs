@@ -132,3 +132,60 @@ async fn dry_run_announces_the_refund_and_changes_nothing() {
     assert_eq!(shop.get(&path).await_answer().await.body, before.body);
     shop.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn missing_units_are_taken_away_however_many_are_backordered() {
+    let (shop, path) = (Shop::start(1).await, "/v1/inventory/mug");
+    shop.send("PUT", path).json(&json!({"on_hand": 3, "backorder_limit": 5})).await_answer().await.is(200);
+    let mut backorder = order("mug", 8);
+    backorder["backorder"] = true.into();
+    shop.send("POST", "/v1/orders").key("backorder").json(&backorder).await_answer().await.is(201);
+    shop.wait_until(path, "the order waits", |stock| stock["backordered"] == 8).await;
+    let counted = post(&shop, &format!("{path}/adjustments"), &json!({"delta": -1, "reason": "count"})).await.is(200);
+    assert_eq!((&counted.body["on_hand"], &counted.body["available"]), (&json!(2), &json!(-6)));
+    assert_eq!(count(&shop, path, 1).await.is(200).body["available"], -7);
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn removed_sku_leaves_lists_and_the_feed_and_begins_again_clean() {
+    let (shop, path) = (Shop::start(1).await, "/v1/inventory/mug");
+    shop.send("PUT", "/admin/v1/feed").json(&json!({"types": ["stock"]})).await_answer().await.is(200);
+    stock_of_format_2(&shop, 10).await;
+    let sold = sell(&shop, "mug", 4).await;
+    assert_eq!(shop.send("DELETE", path).await_answer().await.is(409).text("reason"), "in-use");
+    post(&shop, &format!("{sold}/fulfillments"), &json!({})).await.is(200);
+    let shipped = shop.wait_until(path, "the mugs have left", |stock| stock["unshipped"] == 0).await;
+    let etag = format!("\"{}\"", shipped["version"]);
+    shop.send("DELETE", path).header("if-match", "\"1\"").await_answer().await.is(412);
+    let remove = || shop.send("DELETE", path).key("remove").header("if-match", &etag).await_answer();
+    assert_eq!(remove().await.is(200).body, json!({"sku": "mug", "deleted": true}));
+    for method in ["GET", "DELETE"] {
+        shop.send(method, path).await_answer().await.is(404);
+    }
+    assert_eq!(
+        post(&shop, &format!("{sold}/returns"), &units("mug", 1)).await.is(200).body["returns"][0]["restocked"],
+        true
+    );
+    assert_eq!(shop.get("/v1/inventory").await_answer().await.is(200).body["data"], json!([]));
+    assert!(!shop.get("/v1/inventory/export").await_answer().await.is(200).text.contains("mug"));
+    let mut changes = Vec::new();
+    for part in shop.get("/v1/feed").await_answer().await.is(200).body["parts"].as_array().expect("parts") {
+        let page = shop.get(&format!("/v1/feed/{}?include=state", part["part"])).await_answer().await.is(200);
+        changes.extend(page.body["data"].as_array().expect("changes").clone());
+    }
+    assert!(!changes.is_empty() && changes.iter().all(|change| change["state_version"].is_null()), "{changes:?}");
+
+    let put = |header, value: &str| shop.send("PUT", path).header(header, value).json(&json!({"on_hand": 2}));
+    put("if-match", &etag).await_answer().await.is(412);
+    let created = put("if-none-match", "*").await_answer().await.is(200).body;
+    let clean = json!({
+        "sku": "mug", "on_hand": 2, "reserved": 0, "available": 2, "committed": 0, "backordered": 0,
+        "backorder_limit": 0, "unshipped": 0, "version": created["version"],
+    });
+    assert_eq!(created, clean);
+    assert_eq!(remove().await.is(200).header("idempotent-replayed"), "true");
+    let trail = shop.get(&format!("{path}/adjustments")).await_answer().await.is(200);
+    assert_eq!(trail.body["data"].as_array().map(Vec::len), Some(1));
+    shop.stop().await;
+}

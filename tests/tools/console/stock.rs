@@ -76,6 +76,27 @@ async fn a_count_includes_sold_units_for_any_sku() {
 }
 
 #[tokio::test]
+async fn sku_is_removed_unless_an_order_needs_it() {
+    let _turn = turn().await;
+    let cluster = Cluster::start(1).await;
+    let node = cluster.node(0);
+    node.put("/v1/inventory/mug", &json!({"on_hand": 10})).await;
+    node.put("/v1/inventory/mgu", &json!({"on_hand": 3})).await;
+    place(node, json!({})).await;
+    let mut browser = Browser::open(&node.url).await;
+    browser.visit("stock").await;
+    browser.press("Remove mgu").await;
+    browser.read_in("dialog", "3 units on hand").await;
+    browser.press("Remove SKU").await;
+    browser.wait("says('mug') && !document.querySelector('[data-key=levels]').innerText.includes('mgu')").await;
+    assert_eq!(node.http_get("/v1/inventory/mgu").await.status, 404);
+    browser.press("Remove mug").await;
+    browser.press("Remove SKU").await;
+    browser.read_in("dialog", "2 sold and not shipped").await;
+    browser.close().await;
+}
+
+#[tokio::test]
 async fn a_file_is_imported_after_its_preview() {
     let _turn = turn().await;
     let cluster = Cluster::start(1).await;
@@ -103,6 +124,26 @@ async fn a_file_is_imported_after_its_preview() {
     browser.press("Import").await;
     browser.read_in(LEVELS, "Krug grün Low 7").await;
     assert_eq!(node.http_get("/v1/inventory/mug").await.json()["on_hand"], 12);
+    assert_eq!(browser.errors, Vec::<String>::new());
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn charset_is_chosen_in_the_preview() {
+    let _turn = turn().await;
+    let cluster = Cluster::start(1).await;
+    let file = cluster.dir().join("czech.csv");
+    fs::write(&file, b"SKU;Stock\nhrnek-\xe8erven\xfd;7\n").expect("writing a file");
+
+    let mut browser = Browser::open(&cluster.node(0).url).await;
+    browser.visit("stock").await;
+    browser.press("Import").await;
+    browser.choose_file(&file).await;
+    browser.read_in("dialog", "has bytes that cannot be decoded").await;
+    browser.fill("Charset", "windows-1250").await;
+    browser.read_in("dialog", "1 SKU will be added").await;
+    browser.press("Import").await;
+    browser.read_in(LEVELS, "hrnek-červený Low 7").await;
     assert_eq!(browser.errors, Vec::<String>::new());
     browser.close().await;
 }

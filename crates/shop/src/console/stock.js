@@ -1,4 +1,4 @@
-// Stock: levels, low ones marked, and corrections after a count.
+// Stock: levels, low ones marked, corrections after a count, and the removal of a SKU.
 
 /* global addPage, ask, askToExport, askToImport, badge, button, call, change, checkbox, count, empty, field, filters */
 /* global h, link, notify, pager, refresh, table, time */
@@ -56,8 +56,13 @@ function stockTable(stocks) {
     units("On hand", (stock) => stock.on_hand),
     units("Unshipped", (stock) => stock.unshipped),
     units("On the shelf", onShelf),
-    ["Action", (stock) => button("Correct", () => askToCorrect(stock), { label: `Correct ${stock.sku}`, style: "plain" }), "end"],
+    ["Action", stockActions, "end"],
   ]);
+}
+
+function stockActions(stock) {
+  const action = (name, act) => button(name, () => act(stock), { label: `${name} ${stock.sku}`, style: "plain" });
+  return [action("Correct", askToCorrect), !ROUTE_NAMES.includes(stock.sku) && action("Remove", askToRemoveSku)];
 }
 
 function noStockText({ find, only, after }) {
@@ -98,6 +103,17 @@ function askForSku() {
         throw error.status === 412 ? new Error(`${sku} exists already. Use "Correct" to change its units.`) : error;
       });
       notify(`${sku} is in stock.`);
+    },
+  });
+}
+
+function askToRemoveSku({ sku, on_hand }) {
+  ask({
+    title: `Remove ${sku}`, confirm: "Remove SKU", isDanger: true,
+    content: h("p", {}, `This removes the SKU with its ${count(on_hand, "unit")} on hand and its earlier corrections. Its old orders stay.`),
+    act: async () => {
+      await change("DELETE /v1/inventory/{sku}", { id: sku });
+      notify(`${sku} is removed.`);
     },
   });
 }

@@ -24,7 +24,7 @@ pub const UNDER_WAY: &str = "under_way";
 pub const UNDER_WAY_AS: &str = "under_way_as";
 
 /// The statuses in which something can be in progress.
-pub const STATUSES: [&str; 20] = [
+pub const STATUSES: [&str; 21] = [
     "pending",
     "backordered",
     "reserved",
@@ -45,6 +45,7 @@ pub const STATUSES: [&str; 20] = [
     "expired",
     "rejected",
     "requires_action",
+    "held",
 ];
 
 /// The step that an entry waits for.
@@ -212,6 +213,7 @@ fn steps_of_payment(state: &payment::State) -> Vec<Step> {
 
 fn step_of_reservation(state: &reservation::State) -> Option<Step> {
     match state.stock {
+        _ if state.is_changing() => Some(Step::StockReservation),
         reservation::StockTrack::Reserving => Some(Step::StockReservation),
         reservation::StockTrack::Undoing => Some(Step::StockReturn),
         reservation::StockTrack::Held | reservation::StockTrack::Committed | reservation::StockTrack::Clear => None,

@@ -3,7 +3,7 @@
 //! The order of variants and fields is the stored format: append, never reorder, and raise the entity's
 //! version when a shape changes (src/tests/fixtures/README.md).
 
-use super::{NewReservation, State, Status};
+use super::{HandOver, NewReservation, State, Status};
 use crate::{
     order::Refusal,
     stock::{Answer, Leg, Route},
@@ -49,6 +49,15 @@ pub enum Command {
         /// The order may wait for stock.
         may_wait: bool,
     },
+    /// Hold these items in place of the present ones, or keep the present ones.
+    Change {
+        /// All units to hold. The same SKU can be in it several times.
+        items: Vec<Leg>,
+    },
+    /// From stock, about the further units that a change needs.
+    Addition(Answer),
+    /// From stock: every stock holds the quantity that the items have after a change.
+    Resized,
 }
 
 /// An event of a reservation: a fact and its time.
@@ -105,6 +114,29 @@ pub enum Fact {
         /// The id of that order.
         order_id: String,
     },
+    /// A client asked for other items. `Changed`, `ChangeRefused` or `ChangeAbandoned` follows, and then `ChangeEnded`.
+    ChangeRequested {
+        /// One leg per SKU, sorted by SKU.
+        items: Vec<Leg>,
+    },
+    /// The reservation has the new items.
+    Changed {
+        /// One leg per SKU, sorted by SKU.
+        items: Vec<Leg>,
+    },
+    /// A stock refused the further units, so the items stay.
+    ChangeRefused {
+        /// The SKU whose stock refused.
+        sku: String,
+        /// The stock's reason. Its available units include those of this reservation.
+        refusal: Refusal,
+    },
+    /// The reservation has ended before the stocks answered, so the items stay.
+    ChangeAbandoned,
+    /// Every stock holds the quantity that the items have.
+    ChangeEnded,
+    /// An order took the reservation during a change, and gets the units after it.
+    HandOverDelayed(HandOver),
 }
 
 /// A reservation's reply to a command.
@@ -141,6 +173,9 @@ pub enum Rejection {
         /// Says what is wrong, for people.
         detail: String,
     },
+    /// An earlier change of the items has not ended.
+    #[error("another change of the reservation is in progress")]
+    ChangeInProgress,
 }
 
 impl Rejection {
@@ -151,6 +186,7 @@ impl Rejection {
             Self::AlreadyExists => "already-exists",
             Self::IllegalTransition { .. } => "illegal-transition",
             Self::Invalid { .. } => "invalid",
+            Self::ChangeInProgress => "change-in-progress",
         }
     }
 }

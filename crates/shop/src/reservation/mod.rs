@@ -10,24 +10,30 @@
 //! commit came in time. Once it has accepted a commit, every stock still holds its leg, none can refuse, and the
 //! reservation needs no answer. And an extension costs one command, however many SKUs there are.
 //!
+//! The items of a held reservation can change (`change.rs`).
+//!
 //! Invariants: the status changes only as [`Status::allowed`] permits; a commit is accepted only before
 //! the deadline; the granted units are committed as a whole or released as a whole.
 
+mod change;
 mod messages;
 mod request;
 pub(crate) mod routes;
 mod state;
 mod view;
 
+pub use change::{Change, HandOver};
 pub use messages::{Command, Event, Fact, Rejection, Reply};
-pub use request::{ExtendReservation, MakeReservation, NewReservation, ReserveItem, TTL_MAX_MS, TTL_MIN_MS};
+pub use request::{
+    ChangeReservation, ExtendReservation, MakeReservation, NewReservation, ReserveItem, TTL_MAX_MS, TTL_MIN_MS,
+};
 pub use state::{Refused, State, Status, StockTrack};
 pub use view::ReservationView;
 
 use crate::{
     order::{self, Order},
     stock::{
-        self, Answer, Owner, Route,
+        self, Answer, Owner,
         batch::{Basket, CHAIN_LEGS_MAX, Cart, Work},
     },
 };
@@ -42,6 +48,7 @@ pub struct Reservation;
 
 impl Entity for Reservation {
     const TYPE: &'static str = "reservation";
+    const HANDLES_ERASURE: bool = true;
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 1;
     const SKIPS_UNDONE_VERSIONS: bool = true;
@@ -61,7 +68,13 @@ impl Entity for Reservation {
         let mut decider = ReservationDecider { draft: Draft::new(state), context };
         let from_client = !matches!(
             command,
-            Command::Due | Command::Stock(_) | Command::Delete | Command::HandOver { .. } | Command::HandOverAll { .. }
+            Command::Due
+                | Command::Stock(_)
+                | Command::Addition(_)
+                | Command::Resized
+                | Command::Delete
+                | Command::HandOver { .. }
+                | Command::HandOverAll { .. }
         );
         match decider.handle(command) {
             Err(rejection) => Decision::Reject(rejection),
@@ -94,8 +107,8 @@ impl ReservationDecider<'_> {
             Command::Hold(wanted) => self.hold(wanted, None)?,
             Command::HoldAtOnce(wanted) => self.hold(wanted, Some(Work::Reserve))?,
             Command::HoldAll(wanted) => self.hold(wanted, Some(Work::ReserveAll))?,
-            Command::HandOver { route, may_wait } => self.hand_over(route, may_wait, Work::Reserve),
-            Command::HandOverAll { route, may_wait } => self.hand_over(route, may_wait, Work::ReserveAll),
+            Command::HandOver { route, may_wait } => self.hand_over(HandOver { route, may_wait, queues_all: false }),
+            Command::HandOverAll { route, may_wait } => self.hand_over(HandOver { route, may_wait, queues_all: true }),
             _ if !self.draft.state.exists() => return Err(Rejection::NotFound),
             Command::Commit => self.commit()?,
             Command::Release => self.release()?,
@@ -103,6 +116,9 @@ impl ReservationDecider<'_> {
             Command::Due => self.due(),
             Command::Delete => self.delete()?,
             Command::Stock(answer) => self.heard(answer),
+            Command::Change { items } => self.change(items)?,
+            Command::Addition(answer) => self.addition_answered(answer),
+            Command::Resized => self.resized(),
         }
         Ok(())
     }
@@ -116,7 +132,7 @@ impl ReservationDecider<'_> {
             return Err(Rejection::Invalid { detail: format!("a reservation id has at most {ID_BYTES_MAX} bytes") });
         }
         let ttl_ms = wanted.ttl_ms;
-        let items = wanted.into_legs().map_err(|detail| Rejection::Invalid { detail })?;
+        let items = request::merge(wanted.items).map_err(|detail| Rejection::Invalid { detail })?;
         self.emit(Fact::Requested { items, ttl_ms });
         let Some((sku, route)) = self.draft.state.route(self.context.id) else { return Ok(()) };
         let is_short = route.legs.len() <= CHAIN_LEGS_MAX;
@@ -131,9 +147,9 @@ impl ReservationDecider<'_> {
         Ok(())
     }
 
-    fn hand_over(&mut self, route: Route, may_wait: bool, work: fn(Basket) -> Work) {
-        let id = self.context.id.to_owned();
-        let order_id = route.owner.id().to_owned();
+    fn hand_over(&mut self, hand_over: HandOver) {
+        let id = self.context.id;
+        let order_id = hand_over.route.owner.id().to_owned();
         let status = self.draft.state.status_at(self.context.now_ms);
         if status != Status::Held {
             let detail = if self.draft.state.exists() {
@@ -145,19 +161,37 @@ impl ReservationDecider<'_> {
         }
         self.emit(Fact::HandedOver { order_id });
         self.draft.effect(Effect::cancel_schedule(DUE_TIMER));
-        let cart = Cart { id, skus: self.draft.state.items.iter().map(|leg| leg.sku.clone()).collect() };
-        self.draft.effect(work(Basket { route, may_wait, cart: Some(cart) }).begin());
+        if self.draft.state.is_changing() {
+            self.emit(Fact::HandOverDelayed(hand_over));
+        } else {
+            self.pass_units(hand_over);
+        }
+    }
+
+    fn pass_units(&mut self, HandOver { route, may_wait, queues_all }: HandOver) {
+        let skus = self.draft.state.items.iter().map(|leg| leg.sku.clone()).collect();
+        let basket = Basket { route, may_wait, cart: Some(Cart { id: self.context.id.to_owned(), skus }) };
+        let work = if queues_all { Work::ReserveAll(basket) } else { Work::Reserve(basket) };
+        self.draft.effect(work.begin());
     }
 
     fn commit(&mut self) -> Result<(), Rejection> {
         if self.is_to_become(Status::Committed)? {
             self.emit(Fact::Committed);
             self.draft.effect(Effect::cancel_schedule(DUE_TIMER));
-            let commit = stock::Command::Commit(Owner::reservation(self.context.id));
-            let skus: Vec<_> = self.draft.state.items.iter().map(|leg| leg.sku.clone()).collect();
-            skus.into_iter().for_each(|sku| self.tell_stock(sku, &commit));
+            self.commit_units();
         }
         Ok(())
+    }
+
+    /// Does nothing during a change, whose end calls it again.
+    fn commit_units(&mut self) {
+        if self.draft.state.is_changing() {
+            return;
+        }
+        let commit = stock::Command::Commit(Owner::reservation(self.context.id));
+        let skus: Vec<_> = self.draft.state.items.iter().map(|leg| leg.sku.clone()).collect();
+        skus.into_iter().for_each(|sku| self.tell_stock(sku, &commit));
     }
 
     fn release(&mut self) -> Result<(), Rejection> {
@@ -227,8 +261,11 @@ impl ReservationDecider<'_> {
         }
     }
 
-    /// Releases the first `legs` of the requested legs.
+    /// Releases the first `legs` of the requested legs. Does nothing during a change, whose end calls it again.
     fn give_back(&mut self, legs: usize) {
+        if self.draft.state.is_changing() {
+            return;
+        }
         let Some((sku, undo)) = self.draft.state.undo(self.context.id, legs) else { return };
         if self.draft.state.items.len() > CHAIN_LEGS_MAX {
             self.draft.effect(Work::Undo(undo).begin());

@@ -42,6 +42,16 @@ pub struct ReserveItem {
     pub quantity: i64,
 }
 
+/// Body of `PATCH /v1/reservations/{id}`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(example = json!({"items": [{"sku": "mug-blue", "quantity": 3}]}))]
+pub struct ChangeReservation {
+    /// All items that the reservation should hold. A SKU that is left out is released. Lines with the same SKU are merged.
+    #[schema(min_items = 1, max_items = 1500)]
+    pub items: Vec<ReserveItem>,
+}
+
 /// Body of `POST /v1/reservations/{id}/extend`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -65,17 +75,18 @@ impl MakeReservation {
     /// Reports all wrong fields at once.
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
-        if self.items.is_empty() || self.items.len() > LINES_MAX {
-            checks.wrong("items", format!("must have 1 to {LINES_MAX} lines, has {}", self.items.len()));
-        }
-        let item = |(at, item): (usize, ReserveItem)| {
-            let sku = checks.sku(format!("items[{at}].sku"), &item.sku);
-            let quantity = checks.range(format!("items[{at}].quantity"), item.quantity, 1, QUANTITY_MAX);
-            Leg { sku, quantity: quantity as u32 }
-        };
-        let items = self.items.into_iter().take(LINES_MAX).enumerate().map(item).collect();
+        let items = check_items(&mut checks, self.items);
         let ttl_ms = check_ttl(&mut checks, &self.ttl);
         checks.finish(Command::Hold(NewReservation { items, ttl_ms }))
+    }
+}
+
+impl ChangeReservation {
+    /// Returns `Command::Change`, or all wrong fields.
+    pub fn validate(self) -> Result<Command, Vec<FieldError>> {
+        let mut checks = Checks::default();
+        let items = check_items(&mut checks, self.items);
+        checks.finish(Command::Change { items })
     }
 }
 
@@ -88,23 +99,33 @@ impl ExtendReservation {
     }
 }
 
-impl NewReservation {
-    /// One leg per SKU, sorted: all owners reserve SKUs in the same order. Repeats the checks that the
-    /// entity relies on, because a command may not come from [`MakeReservation::validate`].
-    pub(super) fn into_legs(self) -> Result<Vec<Leg>, String> {
-        if self.items.is_empty() || self.items.len() > LINES_MAX {
-            return Err(format!("a reservation has 1 to {LINES_MAX} lines"));
-        }
-        let mut merged: BTreeMap<String, u32> = BTreeMap::new();
-        for Leg { sku, quantity } in self.items {
-            if quantity == 0 || i64::from(quantity) > QUANTITY_MAX {
-                return Err("a quantity is out of range".to_owned());
-            }
-            // Cannot overflow: the sum is at most LINES_MAX × QUANTITY_MAX.
-            *merged.entry(sku).or_default() += quantity;
-        }
-        Ok(merged.into_iter().map(|(sku, quantity)| Leg { sku, quantity }).collect())
+/// One leg per SKU, sorted: all owners reserve SKUs in the same order. Repeats the checks that the
+/// entity relies on, because a command may not come from a validated request.
+pub(super) fn merge(items: Vec<Leg>) -> Result<Vec<Leg>, String> {
+    if items.is_empty() || items.len() > LINES_MAX {
+        return Err(format!("a reservation has 1 to {LINES_MAX} lines"));
     }
+    let mut merged: BTreeMap<String, u32> = BTreeMap::new();
+    for Leg { sku, quantity } in items {
+        if quantity == 0 || i64::from(quantity) > QUANTITY_MAX {
+            return Err("a quantity is out of range".to_owned());
+        }
+        // Cannot overflow: the sum is at most LINES_MAX × QUANTITY_MAX.
+        *merged.entry(sku).or_default() += quantity;
+    }
+    Ok(merged.into_iter().map(|(sku, quantity)| Leg { sku, quantity }).collect())
+}
+
+fn check_items(checks: &mut Checks, items: Vec<ReserveItem>) -> Vec<Leg> {
+    if items.is_empty() || items.len() > LINES_MAX {
+        checks.wrong("items", format!("must have 1 to {LINES_MAX} lines, has {}", items.len()));
+    }
+    let item = |(at, item): (usize, ReserveItem)| {
+        let sku = checks.sku(format!("items[{at}].sku"), &item.sku);
+        let quantity = checks.range(format!("items[{at}].quantity"), item.quantity, 1, QUANTITY_MAX);
+        Leg { sku, quantity: quantity as u32 }
+    };
+    items.into_iter().take(LINES_MAX).enumerate().map(item).collect()
 }
 
 fn check_ttl(checks: &mut Checks, ttl: &str) -> u64 {

@@ -3,6 +3,8 @@
 //! A reservation is made, committed and released by chains over its SKUs. Each response waits for its
 //! chain, so that a client finds the stocks as the response says.
 
+mod items;
+
 use crate::{
     FieldError, Reservation, ReservationView,
     openapi::{ConsistencyParam, ProblemResponse, WriteHeaders},
@@ -39,7 +41,7 @@ const ROUTE: &str = "/v1/reservations";
 const FIRST_EVENTS: usize = 8;
 
 pub fn routes() -> Routes {
-    routes![make, read, commit, release, extend]
+    routes![make, read, commit, release, extend].and(items::routes())
 }
 
 /// Reserve units of several SKUs for a limited time: all of them, or none.
@@ -176,7 +178,8 @@ async fn change<T>(
     let Reply::Reservation(state) = reply else { return Err(no_answer::<Reservation>(&id)) };
     let entity = api.cluster.entity::<Reservation>(id.as_str());
     // A chain in progress always finishes, and its result stays the same. So every retry gets the same response.
-    let (state, version) = match state.is_settled() {
+    // An extension does not wait for a change of the items.
+    let (state, version) = match state.is_settled() || state.status == Status::Held {
         true => (*state, version),
         false => {
             let ended = follow(&api, &entity, version, reservation::State::is_settled).await;
@@ -214,7 +217,8 @@ async fn first_outcome(
     }
     // It has changed since: rebuild the earlier state from its history.
     let mut state = reservation::State::default();
-    for recorded in entity.history(0, FIRST_EVENTS, Consistency::Linearizable).await? {
+    let events = entity.history(0, FIRST_EVENTS, Consistency::Linearizable).await;
+    for recorded in events.map_err(|_| not_yet(entity.id()))? {
         Reservation::evolve(&mut state, &recorded.event);
         if decided(&state) {
             return Ok(Snapshot { state, version: recorded.sequence, ..found });
@@ -276,13 +280,16 @@ fn rejected(id: &str, reason: &Rejection) -> Problem {
             let detail = "a reservation was made with this Idempotency-Key before, too long ago to answer it again";
             Problem::new(Code::Conflict, detail).with("reservation_id", json!(id))
         }
-        Rejection::IllegalTransition { from, to } => {
-            let allowed: Vec<_> = from.allowed().iter().map(|status| status.name()).collect();
-            let action = if *to == Status::Held { "be extended".to_owned() } else { format!("become {to}") };
-            Problem::illegal_transition(&action, from.name(), &allowed)
-        }
+        Rejection::IllegalTransition { from, to: Status::Held } => not_allowed("be extended", *from),
+        Rejection::IllegalTransition { from, to } => not_allowed(&format!("become {to}"), *from),
         Rejection::Invalid { detail } => Problem::new(Code::ValidationFailed, detail.as_str()),
+        Rejection::ChangeInProgress => Problem::new(Code::Conflict, reason.to_string()),
     }
+}
+
+fn not_allowed(action: &str, from: Status) -> Problem {
+    let allowed: Vec<_> = from.allowed().iter().map(|status| status.name()).collect();
+    Problem::illegal_transition(action, from.name(), &allowed)
 }
 
 #[cfg(test)]

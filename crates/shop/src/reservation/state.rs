@@ -1,11 +1,12 @@
 //! The state of a reservation, its transition table, and how each event changes the state.
 
-use super::{Event, Fact};
+use super::{Change, Event, Fact};
 use crate::{
     in_progress::{UNDER_WAY, UNDER_WAY_AS},
     order::lists::{ALL, STATUS},
     order::{Reason, Refusal},
     stock::{Leg, Owner, Route, Undo, UndoLeg},
+    tail::Tail,
 };
 use quorate_entity::{Row, newest_first};
 use serde::{Deserialize, Serialize};
@@ -31,6 +32,9 @@ pub struct State {
     pub created_at_ms: u64,
     /// The time of its last event, in milliseconds since the epoch.
     pub updated_at_ms: u64,
+    /// The change of the items that is in progress. Must stay the last field.
+    #[serde(default)]
+    pub change: Tail<Option<Change>>,
 }
 
 /// The reason for a rejection.
@@ -124,7 +128,12 @@ impl State {
 
     /// True if the stocks have done all that the status requires.
     pub fn is_settled(&self) -> bool {
-        matches!(self.stock, StockTrack::Held | StockTrack::Committed | StockTrack::Clear)
+        matches!(self.stock, StockTrack::Held | StockTrack::Committed | StockTrack::Clear) && !self.is_changing()
+    }
+
+    /// True from the request for other items until the stocks have followed its outcome.
+    pub fn is_changing(&self) -> bool {
+        self.change.is_some()
     }
 
     /// True if nothing can change it any more.
@@ -180,6 +189,16 @@ impl State {
             Fact::StockUndone => self.stock = StockTrack::Clear,
             Fact::StockCommitted => {}
             Fact::HandedOver { .. } => (self.status, self.stock) = (Status::Committed, StockTrack::Clear),
+            Fact::ChangeRequested { items } => {
+                *self.change = Some(Change { wanted: Some(items.clone()), hand_over: None });
+            }
+            Fact::Changed { items } => {
+                self.items.clone_from(items);
+                self.change.get_or_insert_default().wanted = None;
+            }
+            Fact::ChangeRefused { .. } | Fact::ChangeAbandoned => self.change.get_or_insert_default().wanted = None,
+            Fact::ChangeEnded => *self.change = None,
+            Fact::HandOverDelayed(hand_over) => self.change.get_or_insert_default().hand_over = Some(hand_over.clone()),
         }
     }
 

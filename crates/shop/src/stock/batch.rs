@@ -19,6 +19,7 @@ use super::{
 };
 use crate::{
     order::{self, Order},
+    reservation::{self, Reservation},
     tail::Tail,
     webhooks::delivery::Never,
 };
@@ -48,6 +49,8 @@ pub enum Work {
     Restock(Restock),
     UndoCleared(Undo),
     ReserveAll(Basket),
+    /// Ends the change of a reservation. A leg has the quantity that the reservation holds from now on, which can be 0.
+    Resize(Route),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -142,6 +145,7 @@ impl Work {
                 format!("{}:reserve-{}", route.owner.id(), route.done)
             }
             Self::Undo(undo) | Self::UndoCleared(undo) => format!("{}:undo", undo.owner.id()),
+            Self::Resize(route) => format!("{}:resize", route.owner.id()),
             Self::Restock(Restock { order_id, return_id, .. }) => {
                 format!("{order_id}:restock-{}", return_id.rsplit('_').next().unwrap_or_default())
             }
@@ -152,13 +156,15 @@ impl Work {
     fn basket(&self) -> Option<&Basket> {
         match self {
             Self::Reserve(basket) | Self::ReserveAll(basket) => Some(basket),
-            Self::Undo(_) | Self::Restock(_) | Self::UndoCleared(_) => None,
+            Self::Undo(_) | Self::Restock(_) | Self::UndoCleared(_) | Self::Resize(_) => None,
         }
     }
 
     fn owner(&self) -> Owner {
         match self {
-            Self::Reserve(Basket { route, .. }) | Self::ReserveAll(Basket { route, .. }) => route.owner.clone(),
+            Self::Reserve(Basket { route, .. }) | Self::ReserveAll(Basket { route, .. }) | Self::Resize(route) => {
+                route.owner.clone()
+            }
             Self::Undo(undo) | Self::UndoCleared(undo) => undo.owner.clone(),
             Self::Restock(restock) => Owner::order(&restock.order_id),
         }
@@ -174,6 +180,7 @@ impl Basket {
 
 impl Entity for Batch {
     const TYPE: &'static str = "quorate_stock_batch";
+    const HANDLES_ERASURE: bool = true;
     const CODEC: Codec = Codec::Bincode;
     const IS_PREDICTABLE: bool = true;
 
@@ -254,6 +261,10 @@ impl Decider<'_> {
                 let steps = legs.iter().map(|leg| (&leg.sku, Step::UndoCleared { quantity: leg.quantity }));
                 self.ask(Phase::GivingBack, steps.collect());
             }
+            Work::Resize(Route { legs, .. }) => {
+                let steps = legs.iter().map(|leg| (&leg.sku, Step::Resize { quantity: leg.quantity }));
+                self.ask(Phase::GivingBack, steps.collect());
+            }
             Work::Restock(Restock { return_id, legs, .. }) => {
                 let step = |leg: &Leg| Step::Restock { return_id: return_id.clone(), quantity: leg.quantity };
                 self.ask(Phase::GivingBack, legs.iter().map(|leg| (&leg.sku, step(leg))).collect());
@@ -296,6 +307,9 @@ impl Decider<'_> {
             Work::ReserveAll(basket) => self.advance_all_legs(basket),
             Work::Reserve(basket) => self.advance_up_to_first_wait(basket),
             Work::Undo(undo) | Work::UndoCleared(undo) => self.end(undo.owner.tell(Answer::Undone)),
+            Work::Resize(route) => {
+                self.end(Effect::tell::<Reservation>(route.owner.id(), &reservation::Command::Resized))
+            }
             Work::Restock(Restock { order_id, return_id, .. }) => {
                 let restocked = order::Command::ReturnRestocked { return_id: return_id.clone() };
                 self.end(Effect::tell::<Order>(order_id, &restocked));

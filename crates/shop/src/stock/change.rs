@@ -7,7 +7,7 @@ pub use super::{
 
 use super::{Command, Rejection, Reply, Stock, StockView, Supply, sku, supply, survey};
 use quorate_entity::Condition;
-use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Consistency, Receipt, Unavailable};
+use quorate_runtime::cluster::{Answer, AskError, AskOptions, Cluster, Consistency, Receipt, Unavailable};
 
 /// A stock after a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub async fn set(
     condition: Condition,
 ) -> Result<Changed, AskError<Rejection>> {
     let is_count = matches!(setting.units, Some(Units::Counted(_)));
-    let condition = if is_count { prepare_count(cluster, sku, condition).await? } else { condition };
+    let condition = if is_count { learn_unshipped(cluster, sku, condition).await? } else { condition };
     ask(cluster, sku, Command::Supply(Supply::Set(setting)), options, condition).await
 }
 
@@ -45,6 +45,17 @@ pub async fn adjust(
 ) -> Result<Changed, AskError<Rejection>> {
     let command = Command::Supply(Supply::Adjust { delta, reason });
     ask(cluster, sku, command, options, condition).await
+}
+
+/// Removes a SKU.
+pub(super) async fn remove(
+    cluster: &Cluster,
+    sku: &str,
+    options: AskOptions,
+    condition: Condition,
+) -> Result<Answer<Reply>, AskError<Rejection>> {
+    let condition = learn_unshipped(cluster, sku, condition).await?;
+    cluster.entity::<Stock>(sku::entity_id(sku)).ask_if(Command::Remove, options, &condition).await
 }
 
 /// What [`set`] would answer now. Changes nothing.
@@ -61,8 +72,9 @@ pub async fn preview(cluster: &Cluster, sku: &str, setting: Setting) -> Result<C
     Ok(Changed { view, outcome, replayed: false, receipt: None })
 }
 
-/// A count needs the unshipped units. If the stock must learn them first, that event does not fail the client's condition.
-async fn prepare_count(cluster: &Cluster, sku: &str, condition: Condition) -> Result<Condition, AskError<Rejection>> {
+/// A count and a removal need the unshipped units. If the stock must learn them first, that event does not fail the
+/// client's condition.
+async fn learn_unshipped(cluster: &Cluster, sku: &str, condition: Condition) -> Result<Condition, AskError<Rejection>> {
     let stock = cluster.entity::<Stock>(sku::entity_id(sku));
     let found = stock.state(Consistency::Linearizable).await?;
     if found.state.unshipped().is_some() {

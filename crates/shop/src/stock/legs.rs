@@ -64,7 +64,7 @@ pub(super) fn give_back(state: &State, undo: Undo, context: &Context<'_>) -> Dec
 pub(super) fn give_back_cleared(state: &State, undo: Undo, context: &Context<'_>) -> Decision<Stock> {
     let Some(leg) = own_leg(&undo, context) else { return Decision::reply(Reply::Ack) };
     let mut draft = StockDraft::of(state);
-    undo_cleared_leg(&mut draft, undo.owner.clone(), leg.quantity);
+    undo_cleared_leg(&mut draft, state, undo.owner.clone(), leg.quantity);
     draft.effects.push(next_undo(undo, Command::UndoCleared));
     draft.serve(context).accept()
 }
@@ -81,10 +81,10 @@ fn next_undo(undo: Undo, command: fn(Undo) -> Command) -> Effect {
 }
 
 /// Takes sold units back, and leaves the number of unshipped units to the order's `Clear`.
-pub(super) fn undo_cleared_leg(draft: &mut StockDraft<'_>, owner: Owner, quantity: u32) {
+pub(super) fn undo_cleared_leg(draft: &mut StockDraft<'_>, state: &State, owner: Owner, quantity: u32) {
     // This command can overtake the commit, which also has the units that were written off.
     draft.commit(owner.clone());
-    if draft.levels.committed >= u64::from(quantity) {
+    if state.may_have_sold(draft.levels.committed, quantity) {
         draft.levels.restock(u64::from(quantity));
         // The first event adds the unshipped units that the second one takes away.
         draft.events.push(Event::Reshelved { owner: owner.clone(), quantity });
@@ -99,7 +99,7 @@ pub(super) fn undo_leg(draft: &mut StockDraft<'_>, state: &State, owner: Owner, 
         draft.levels.backordered -= u64::from(waiting.quantity);
         draft.gone = Some(owner.clone());
         draft.events.push(Event::Withdrawn { owner });
-    } else if is_committed && state.levels.committed >= u64::from(quantity) {
+    } else if is_committed && state.may_have_sold(state.levels.committed, quantity) {
         draft.levels.restock(u64::from(quantity));
         draft.events.push(Event::Restocked { owner, quantity });
     }

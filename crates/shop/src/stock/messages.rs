@@ -81,6 +81,8 @@ pub enum Command {
     },
     /// Like `Undo`, for sold units for which their order also sends `Clear`. The two may arrive in either order.
     UndoCleared(Undo),
+    /// Remove the SKU, unless an order or a reservation needs it.
+    Remove,
 }
 
 /// A change that people make to a stock.
@@ -324,6 +326,8 @@ pub enum Event {
         /// Number of the order's SKUs that sort before this one.
         done: u16,
     },
+    /// People removed the SKU. A `Put` or `Set` creates it again.
+    Removed,
 }
 
 /// A stock's reply to a command.
@@ -349,7 +353,7 @@ pub enum Reply {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 pub enum Rejection {
-    /// The SKU was never created.
+    /// The SKU was never created, or is removed.
     #[error("there is no stock item of this name")]
     NotFound,
     /// The new number of units on hand would not cover the reserved units.
@@ -372,7 +376,7 @@ pub enum Rejection {
         /// Maximum number of units on hand.
         on_hand_max: u64,
     },
-    /// The adjustment would leave more units owed to backorders than the limit allows.
+    /// An adjustment would have left more units owed to backorders than their limit. Only in replies of old releases.
     #[error("{short} units would be owed to backorders; the backorder limit is {limit}")]
     BelowBackorderLimit {
         /// Number of units by which `available` would be negative.
@@ -391,9 +395,22 @@ pub enum Rejection {
         /// Number of units that are sold and not shipped.
         unshipped: u64,
     },
-    /// The stock cannot use a count, because it does not keep track of its unshipped units yet.
-    #[error("the stock does not know its unshipped units yet; send the count again with a new key")]
+    /// The stock cannot use a count or be removed, because it does not keep track of its unshipped units yet.
+    #[error("the stock does not know its unshipped units yet; send the request again with a new key")]
     UnshippedUnknown,
+    /// The SKU cannot be removed, because orders or reservations need it.
+    #[error(
+        "orders or reservations need this SKU: {reserved} reserved, {backordered} backordered, {unshipped} sold and not \
+         shipped; ship, cancel or release them first"
+    )]
+    InUse {
+        /// Number of units that are reserved.
+        reserved: u64,
+        /// Number of units that backorders wait for.
+        backordered: u64,
+        /// Number of units that are sold and not shipped.
+        unshipped: u64,
+    },
 }
 
 impl Rejection {
@@ -407,6 +424,7 @@ impl Rejection {
             Self::BelowBackorderLimit { .. } => "backorder-limit",
             Self::BelowUnshipped { .. } => "below-unshipped",
             Self::UnshippedUnknown => "unshipped-unknown",
+            Self::InUse { .. } => "in-use",
         }
     }
 }

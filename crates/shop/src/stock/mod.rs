@@ -28,6 +28,7 @@
 //! | `legs` | decides one leg of a chain |
 //! | `batch`, `steps` | ask many stocks at once; decide those requests |
 //! | `commits` | waits for commits, for the responses to clients |
+//! | `removal` | decides the removal of a SKU |
 //! | `restock` | decides returns from customers |
 //! | `serve` | serves the backorder queue |
 //! | `open`, `queue`, `state` | the state, with its indexes |
@@ -48,6 +49,7 @@ mod messages;
 mod open;
 mod owner;
 mod queue;
+mod removal;
 mod requests;
 mod restock;
 pub(crate) mod routes;
@@ -77,7 +79,7 @@ use crate::tail::Tail;
 use quorate_entity::{__private::RowBuffer, Codec, Context, Decision, Effect, Entity, Row};
 use std::borrow::Cow;
 
-/// The list of all SKUs that were ever put.
+/// The list of all SKUs.
 pub const LIST: &str = "all";
 /// Maximum number of units on hand of one SKU.
 pub const ON_HAND_MAX: u64 = 1_000_000_000_000;
@@ -126,6 +128,7 @@ impl Entity for Stock {
             Command::Batched(request) => steps::decide(state, request, context),
             Command::Keep(owner) => steps::keep(state, owner, context),
             Command::Reshelve { owner, quantity } => shelf::reshelve(state, owner, quantity),
+            Command::Remove => removal::decide(state),
             Command::Serve => serve::go_on(state, context),
             Command::Restock(returned) => restock::restock(state, returned, context),
         };
@@ -142,6 +145,10 @@ impl Entity for Stock {
 
     fn evolve(state: &mut State, event: &Event) {
         state.apply(event);
+    }
+
+    fn exists(state: &State, _now_ms: u64) -> bool {
+        !state.is_removed()
     }
 
     /// Sorted by the entity's id, and so by SKU.

@@ -19,6 +19,8 @@ pub enum Owner {
     Order(#[serde(deserialize_with = "quorate_entity::__private::shared::text")] Arc<str>),
     /// A standalone reservation, by its id.
     Reservation(#[serde(deserialize_with = "quorate_entity::__private::shared::text")] Arc<str>),
+    /// The further units that a change of a standalone reservation needs, by the id of that reservation.
+    Addition(#[serde(deserialize_with = "quorate_entity::__private::shared::text")] Arc<str>),
 }
 
 /// A stock's answer to an owner. `done` is the number of legs in the chain before the one that the answer is about.
@@ -65,10 +67,15 @@ impl Owner {
         Self::Reservation(id.into())
     }
 
+    /// The addition to the standalone reservation with this id, as an owner.
+    pub fn addition(id: &str) -> Self {
+        Self::Addition(id.into())
+    }
+
     /// The id of the order or the reservation.
     pub fn id(&self) -> &str {
         match self {
-            Self::Order(id) | Self::Reservation(id) => id,
+            Self::Order(id) | Self::Reservation(id) | Self::Addition(id) => id,
         }
     }
 
@@ -76,6 +83,7 @@ impl Owner {
         match self {
             Self::Order(id) => Effect::tell::<Order>(&**id, &order::Command::Stock(answer)),
             Self::Reservation(id) => Effect::tell::<Reservation>(&**id, &reservation::Command::Stock(answer)),
+            Self::Addition(id) => Effect::tell::<Reservation>(&**id, &reservation::Command::Addition(answer)),
         }
     }
 }

@@ -21,20 +21,25 @@ use axum::{
 use quorate_http::{
     Api, Routes,
     change::{Change, Form},
+    conditions::Conditions,
     extract::{Params, invalid as invalid_parameter},
     problem::{Code, Problem},
     reply::{self, List},
     resource::Get,
     routes,
 };
-use quorate_runtime::cluster::{AskError, Consistency, Recorded};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{AskError, Consistency, Recorded},
+};
 use serde::Serialize;
+use utoipa::ToSchema;
 
 /// Events read at a time while searching for changes by people.
 const WINDOW: u64 = 100;
 
 pub fn routes() -> Routes {
-    routes![put, update, adjust, adjustments, read]
+    routes![put, update, remove, adjust, adjustments, read]
 }
 
 /// Set the units of a SKU: those on hand, or the count of its shelf. Creates the SKU if it is new.
@@ -65,6 +70,42 @@ pub async fn put(Path(sku): Path<String>, stock: Form<SetStock>) -> Result<Respo
 )]
 pub async fn update(Path(sku): Path<String>, stock: Form<SetStock>) -> Result<Response, Problem> {
     set(known_sku(&sku)?, stock.check(|stock| stock.validate(false))?).await
+}
+
+/// The response to the removal of a SKU.
+#[derive(Serialize, ToSchema)]
+struct DeletedStock {
+    /// The SKU that was removed.
+    #[schema(example = "mug-bleu")]
+    sku: String,
+    /// Always true.
+    deleted: bool,
+}
+
+/// Remove a SKU, with its units on hand.
+///
+/// Responds with 409 and the reason `in-use` while units are reserved, backordered, or sold and not shipped.
+#[utoipa::path(
+    delete, operation_id = "delete_stock", path = "/v1/inventory/{sku}", tag = "inventory",
+    params(("sku" = String, Path, example = "mug-bleu"), WriteHeaders),
+    responses(
+        (status = 200, description = "The SKU is removed", body = DeletedStock),
+        (status = 409, response = ProblemResponse),
+    )
+)]
+pub async fn remove(
+    State(api): State<Api>,
+    Path(sku): Path<String>,
+    uri: Uri,
+    conditions: Conditions,
+) -> Result<Response, Problem> {
+    Params::none(&uri)?;
+    let sku = known_sku(&sku)?;
+    api.cluster.require(Feature::SkuRemoval)?;
+    let options = conditions.ask_options(b"{}", &api.options);
+    let removed = change::remove(&api.cluster, &sku, options, conditions.condition()).await;
+    let answer = removed.map_err(|error| Problem::of_ask(error, |reason| rejected(&sku, &reason)))?;
+    Ok(reply::deleted(&DeletedStock { sku, deleted: true }, answer.replayed, answer.receipt))
 }
 
 /// Add units to the stock of a SKU, or remove them.
@@ -249,6 +290,7 @@ fn rejected(sku: &str, reason: &Rejection) -> Problem {
         | Rejection::TooMany { .. }
         | Rejection::BelowUnshipped { .. }
         | Rejection::UnshippedUnknown
+        | Rejection::InUse { .. }
         | Rejection::BelowBackorderLimit { .. } => {
             Problem::new(Code::Conflict, reason.to_string()).with("reason", reason.code().into())
         }

@@ -22,6 +22,9 @@ pub struct Shelf {
     /// The units that each owner holds or waits for tentatively, by its id. They are here because [`State`] can get no new field.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) tentative: BTreeMap<String, u32>,
+    /// True if the SKU was ever removed, even if it was created again.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) was_removed: bool,
 }
 
 /// The unshipped units of a SKU, added up from its orders.

@@ -28,7 +28,7 @@ pub struct State {
 /// The counters of one SKU.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Levels {
-    /// False until the first `Put`.
+    /// False until the first `Put`, and after a removal.
     pub listed: bool,
     /// Units that are not sold, including reserved ones.
     pub on_hand: u64,
@@ -94,9 +94,12 @@ impl Levels {
         self.committed += quantity;
     }
 
+    /// Units that were sold before a removal are not in `committed`, and count as returned.
     pub(super) fn restock(&mut self, quantity: u64) {
+        let committed = quantity.min(self.committed);
         self.on_hand += quantity;
-        self.committed -= quantity;
+        self.committed -= committed;
+        self.returned += quantity - committed;
     }
 
     /// Adds units that a customer returned.
@@ -115,10 +118,8 @@ impl State {
     pub(super) fn apply(&mut self, event: &Event) {
         self.version += 1;
         match event {
-            Event::Put { on_hand, backorder_limit, .. } => {
-                self.levels.put(*on_hand, *backorder_limit);
-                self.last_supply = self.version;
-            }
+            Event::Put { on_hand, backorder_limit, .. } => self.put(*on_hand, *backorder_limit),
+            Event::Removed => self.remove(),
             Event::Adjusted { delta, .. } => {
                 self.levels.adjust(*delta);
                 self.last_supply = self.version;
@@ -161,8 +162,7 @@ impl State {
             }
             Event::Returned { return_id, quantity, .. } => self.take_in(return_id, *quantity),
             Event::Set { on_hand, backorder_limit, .. } => {
-                self.levels.put(*on_hand, *backorder_limit);
-                self.last_supply = self.version;
+                self.put(*on_hand, *backorder_limit);
                 self.shelf.track(0);
             }
             Event::Cleared { id, quantity } => self.shelf.clear(id, *quantity),
@@ -218,6 +218,12 @@ impl State {
 
     pub(super) fn is_tentative(&self, owner: &Owner) -> bool {
         self.shelf.tentative.contains_key(owner.id())
+    }
+
+    fn put(&mut self, on_hand: u64, backorder_limit: u64) {
+        self.levels = self.levels_to_set();
+        self.levels.put(on_hand, backorder_limit);
+        self.last_supply = self.version;
     }
 
     fn enqueue(&mut self, owner: &Owner, quantity: u32, done: u16) {

@@ -60,6 +60,10 @@ pub(super) enum Step {
     TryOrQueue(Wanted),
     /// Like `TryOrQueue`, but it waits until the tentative units of others are settled, and is refused in place of a miss.
     ClaimOrQueue(Wanted),
+    /// Release the addition of a reservation, and hold `quantity` of the two's units for the reservation.
+    Resize {
+        quantity: u32,
+    },
 }
 
 /// One leg of a basket.
@@ -80,6 +84,12 @@ pub(super) fn decide(state: &State, request: Request, context: &Context<'_>) -> 
         Step::TakeOver { ref cart, quantity } => {
             let released = draft.release(&Owner::reservation(cart));
             draft.hold(owner, quantity.min(released));
+        }
+        Step::Resize { quantity } => {
+            let added = draft.release(&Owner::addition(owner.id()));
+            if quantity != held {
+                draft.hold(owner, quantity.min(held + added));
+            }
         }
         Step::Try { leg, quantity } => {
             answer = try_leg(&mut draft, state, owner, Wanted { leg: leg as u16, quantity, may_wait: false });
@@ -108,7 +118,7 @@ pub(super) fn decide(state: &State, request: Request, context: &Context<'_>) -> 
             }
         }
         Step::Undo { quantity, is_committed } => undo_leg(&mut draft, state, owner.clone(), quantity, is_committed),
-        Step::UndoCleared { quantity } => undo_cleared_leg(&mut draft, owner.clone(), quantity),
+        Step::UndoCleared { quantity } => undo_cleared_leg(&mut draft, state, owner.clone(), quantity),
         Step::Restock { ref return_id, quantity } => restock_leg(&mut draft, state, owner.id(), return_id, quantity),
     }
     draft.effects.push(Effect::tell::<Batch>(request.batch, &answer));

@@ -62,8 +62,10 @@ fn set<'a>(state: &'a State, setting: Setting, context: &Context<'_>) -> Result<
     if !setting.create && !state.levels.listed {
         return Err(Rejection::NotFound);
     }
+    let mut draft = StockDraft::of(state);
+    draft.levels = state.levels_to_set();
     let on_hand = match setting.units {
-        None => state.levels.on_hand,
+        None => draft.levels.on_hand,
         Some(Units::OnHand(on_hand)) => on_hand,
         Some(Units::Counted(counted)) => {
             let unshipped = state.unshipped().ok_or(Rejection::UnshippedUnknown)?;
@@ -76,8 +78,7 @@ fn set<'a>(state: &'a State, setting: Setting, context: &Context<'_>) -> Result<
     if on_hand < state.levels.reserved {
         return Err(Rejection::BelowReserved { on_hand, reserved: state.levels.reserved });
     }
-    let backorder_limit = setting.backorder_limit.unwrap_or(state.levels.backorder_limit);
-    let mut draft = StockDraft::of(state);
+    let backorder_limit = setting.backorder_limit.unwrap_or(draft.levels.backorder_limit);
     draft.levels.put(on_hand, backorder_limit);
     // A repeated PUT changes nothing and records no event.
     if draft.levels == state.levels {
@@ -103,13 +104,8 @@ fn adjust<'a>(
         return Err(Rejection::TooMany { on_hand_max: ON_HAND_MAX });
     }
     let mut draft = StockDraft::of(state);
+    // The backorder limit does not apply. It limits new orders, and units that are missing are missing.
     draft.levels.adjust(delta);
-    let (left, limit) = (draft.levels.available(), state.levels.backorder_limit);
-    // An increase is accepted even if the backorders exceed the limit: the limit may have been lowered
-    // since they were made.
-    if delta < 0 && left < 0 && left.unsigned_abs() > limit {
-        return Err(Rejection::BelowBackorderLimit { short: left.unsigned_abs(), limit });
-    }
     draft.events.push(Event::Adjusted { delta, reason, previous: state.last_supply });
     Ok(draft.serve(context))
 }

@@ -105,7 +105,7 @@ fn no_more_is_owed_than_the_limit() {
 }
 
 #[test]
-fn nobody_may_take_away_what_is_owed() {
+fn missing_units_are_taken_away_beyond_the_backorder_limit() {
     let mut world = shop(5);
     place(&mut world, "ord_1", &[("bread", 10)]);
     adjust(&mut world, "bread", 4).expect("adjusted");
@@ -113,9 +113,8 @@ fn nobody_may_take_away_what_is_owed() {
     // which is allowed.
     assert!(adjust(&mut world, "bread", -1).is_ok());
     world.supply("bread", &stock::Command::Put { on_hand: 3, backorder_limit: 5 }).expect("the limit may be lowered");
-    let refused = adjust(&mut world, "bread", -1).expect_err("eight would be owed");
-    assert_eq!(refused, Rejection::BelowBackorderLimit { short: 8, limit: 5 });
-    assert_eq!(refused.code(), "backorder-limit");
+    adjust(&mut world, "bread", -1).expect("a count is true whatever is owed");
+    assert_eq!((world.levels("bread").on_hand, world.levels("bread").available()), (2, -8));
     assert!(adjust(&mut world, "bread", 1).is_ok(), "whoever adds is welcome");
 }
 

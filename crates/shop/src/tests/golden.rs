@@ -149,6 +149,7 @@ fn order_events() -> Vec<crate::order::Event> {
         Fact::Credited { amount: money(500), reason: Some("late".into()) },
         Fact::PaymentUndone { payment_id: "rcp_1_1".into(), amount: money(500), credited: money(250) },
         Fact::LinesQueued { skus: vec!["mug".into()] },
+        Fact::RefundAcknowledged,
     ];
     facts.into_iter().map(|fact| crate::order::Event { at_ms: AT_MS, fact }).collect()
 }
@@ -254,6 +255,8 @@ fn stock_events() -> Vec<stock::Event> {
         Kept { owner: order() },
         Reshelved { owner: order(), quantity: 2 },
         BackorderedTentatively { owner: order(), quantity: 2, done: 1 },
+        Removed,
+        Released { owner: Owner::addition("res_1") },
     ]
 }
 
@@ -261,6 +264,8 @@ fn reservation_events() -> Vec<reservation::Event> {
     use reservation::Fact::*;
     let items = vec![Leg { sku: "apple".into(), quantity: 2 }, Leg { sku: "bread".into(), quantity: 1 }];
     let refusal = order::Refusal::InsufficientStock { available: 1 };
+    let mugs = || vec![Leg { sku: "mug".into(), quantity: 2 }];
+    let route = stock::Route { owner: Owner::order("ord_1"), done: 0, legs: mugs() };
     let facts = vec![
         Requested { items, ttl_ms: 900_000 },
         Held { until_ms: AT_MS },
@@ -273,6 +278,12 @@ fn reservation_events() -> Vec<reservation::Event> {
         StockUndone,
         StockCommitted,
         HandedOver { order_id: "ord_1".into() },
+        ChangeRequested { items: mugs() },
+        Changed { items: mugs() },
+        ChangeRefused { sku: "mug".into(), refusal: order::Refusal::InsufficientStock { available: 1 } },
+        ChangeAbandoned,
+        ChangeEnded,
+        HandOverDelayed(reservation::HandOver { route, may_wait: false, queues_all: true }),
     ];
     facts.into_iter().map(|fact| reservation::Event { at_ms: AT_MS, fact }).collect()
 }
@@ -297,6 +308,8 @@ fn batch_events() -> Vec<stock::batch::Event> {
     events.push(Event::Answered { missed: Some(2) });
     events.push(Event::Began(Arc::new(Work::UndoCleared(undo))));
     events.extend([Event::Began(Arc::new(Work::ReserveAll(basket))), Event::Queued(2)]);
+    let resize = stock::Route { owner: Owner::reservation("res_1"), done: 0, legs: legs() };
+    events.push(Event::Began(Arc::new(Work::Resize(resize))));
     events
 }
 

@@ -3,6 +3,7 @@
 
 mod backorders;
 mod baskets;
+mod cart_changes;
 mod disputes;
 mod entities;
 mod gateway;
@@ -20,6 +21,7 @@ mod random_refunds;
 mod random_worlds;
 mod refunds;
 mod regressions;
+mod removed_skus;
 mod requests;
 mod reservations;
 mod saga;

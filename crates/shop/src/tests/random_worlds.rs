@@ -1,14 +1,15 @@
 //! Random worlds: many orders at once, messages in random order, a gateway that fails at random,
-//! cancellations, clock jumps, and people who change the stock. Every world must end in a consistent
+//! cancellations, clock jumps, carts that change, and people who change or remove the stock. Every world must end in a consistent
 //! state.
 
 use super::{gateway::Mood, new_order, sagas, world::World};
 use crate::{
-    order::{self, NewOrder, Order, Status},
+    order::{self, NewOrder, Order, Status, terms::Terms},
     reservation::{self, NewReservation, Reservation},
-    stock::{self, Leg},
+    stock::{self, Leg, Setting, Supply, Units},
 };
 use proptest::prelude::*;
+use quorate_entity::Published as _;
 use std::collections::BTreeSet;
 
 const SKUS: [&str; 4] = ["apple", "bread", "cheese", "unlisted"];
@@ -44,11 +45,12 @@ fn busy_world(seed: u64, steps: usize) -> World {
     // In some worlds, the gateway fails often.
     let bad_day = dice.roll(4) == 0;
     for sku in &SKUS[..3] {
-        world.put_stock(sku, dice.roll(30)).expect("nothing is reserved yet");
+        let setting = Setting { units: Some(Units::OnHand(dice.roll(30))), backorder_limit: None, create: true };
+        world.supply(sku, &stock::Command::Supply(Supply::Set(setting))).expect("nothing is reserved yet");
     }
     for _ in 0..steps {
-        match dice.roll(48) {
-            0..=3 => place(&mut world, &mut dice),
+        match dice.roll(60) {
+            0..=3 => place(&mut world, &mut dice, None),
             4 => reserve(&mut world, &mut dice),
             5 => cancel(&mut world, &mut dice),
             6 => change_stock(&mut world, &mut dice),
@@ -58,6 +60,8 @@ fn busy_world(seed: u64, steps: usize) -> World {
             11..=13 => fulfill(&mut world, &mut dice),
             14 | 15 => take_back(&mut world, &mut dice),
             16 => repeat(&mut world, &mut dice),
+            17..=19 => change_cart(&mut world, &mut dice),
+            20 => remove_sku(&mut world, &mut dice),
             _ => deliver(&mut world, &mut dice, bad_day),
         }
         sagas::under_way(&world);
@@ -69,25 +73,61 @@ fn order_ttl() -> u64 {
     new_order(&[("apple", 1)]).reservation_ttl_ms
 }
 
-fn place(world: &mut World, dice: &mut Dice) {
+fn place(world: &mut World, dice: &mut Dice, reservation: Option<String>) {
+    let id = format!("ord_{}", world.kit.states::<Order>().len());
     let lines: Vec<_> = (0..=dice.roll(3))
         .map(|_| {
             let sku = SKUS[if dice.roll(12) == 0 { 3 } else { dice.roll(3) as usize }];
             (sku, 1 + dice.roll(4) as i64)
         })
         .collect();
-    let id = format!("ord_{}", world.kit.states::<Order>().len());
-    let order = NewOrder { backorder: dice.roll(3) == 0, ..new_order(&lines) };
-    world.ask::<Order>(&id, &order::Command::Place(Box::new(order))).expect("a new id");
+    let order = Box::new(NewOrder { backorder: dice.roll(3) == 0, ..new_order(&lines) });
+    let command = if reservation.is_some() {
+        let terms = Terms { is_batched: true, reservation, ..Terms::default() };
+        order::Command::PlaceAllLines(order, Box::default(), Box::new(terms))
+    } else {
+        order::Command::Place(order)
+    };
+    world.ask::<Order>(&id, &command).expect("a new id");
+}
+
+fn cart_items(dice: &mut Dice) -> Vec<Leg> {
+    (0..=dice.roll(3))
+        .map(|_| Leg { sku: SKUS[dice.roll(3) as usize].to_owned(), quantity: 1 + dice.roll(4) as u32 })
+        .collect()
+}
+
+/// One of the last two reservations, because older ones have usually ended.
+fn recent_cart(world: &World, dice: &mut Dice) -> Option<String> {
+    let last = (world.kit.states::<Reservation>().len() as u64).checked_sub(1)?;
+    Some(format!("res_{}", last.saturating_sub(dice.roll(2))))
 }
 
 fn reserve(world: &mut World, dice: &mut Dice) {
-    let items = (0..=dice.roll(3))
-        .map(|_| Leg { sku: SKUS[dice.roll(3) as usize].to_owned(), quantity: 1 + dice.roll(4) as u32 })
-        .collect();
     let id = format!("res_{}", world.kit.states::<Reservation>().len());
-    let wanted = NewReservation { items, ttl_ms: 1000 + dice.roll(order_ttl()) };
+    let wanted = NewReservation { items: cart_items(dice), ttl_ms: 1000 + dice.roll(order_ttl()) };
     world.ask::<Reservation>(&id, &reservation::Command::Hold(wanted)).expect("a new id");
+}
+
+fn change_cart(world: &mut World, dice: &mut Dice) {
+    let Some(id) = recent_cart(world, dice) else { return };
+    let before = world.reservation(&id).clone();
+    if let Err(rejection) = world.ask::<Reservation>(&id, &reservation::Command::Change { items: cart_items(dice) }) {
+        assert!(["illegal-transition", "change-in-progress"].contains(&rejection.code()), "{rejection:?}");
+        assert_eq!(world.reservation(&id), &before, "a rejection changes nothing");
+    } else if dice.roll(4) == 0 {
+        place(world, dice, Some(id));
+    }
+}
+
+/// Removes a SKU unless it is in use, and usually creates it again.
+fn remove_sku(world: &mut World, dice: &mut Dice) {
+    let sku = SKUS[dice.roll(3) as usize];
+    match world.supply(sku, &stock::Command::Remove) {
+        Err(rejection) if rejection != stock::Rejection::NotFound => assert_eq!(rejection.code(), "in-use"),
+        _ if dice.roll(4) == 0 => {}
+        _ => _ = world.put_stock(sku, dice.roll(30)).expect("a removed SKU has no reservations"),
+    }
 }
 
 fn end_reservation(world: &mut World, dice: &mut Dice) {
@@ -185,7 +225,9 @@ fn finish(world: &mut World, seed: u64) {
         // All stock that is waited for arrives.
         for sku in SKUS[..3].iter().filter(|_| waiting) {
             let plenty = stock::Command::Adjust { delta: 100_000, reason: "delivery".into() };
-            world.supply(sku, &plenty).expect("there is room");
+            if world.levels(sku).listed {
+                world.supply(sku, &plenty).expect("there is room");
+            }
         }
         for id in stuck {
             let again = order::Command::Cancel { reason: "operator".into() };
@@ -224,6 +266,7 @@ proptest! {
 #[test]
 fn random_worlds_visit_every_status_the_saga_drives() {
     let (mut visited, mut undone_money, mut held) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    let (mut cart_events, mut removals) = (BTreeSet::new(), 0);
     for seed in 0..60 {
         let mut world = busy_world(seed, 700);
         finish(&mut world, seed);
@@ -237,7 +280,14 @@ fn random_worlds_visit_every_status_the_saga_drives() {
             }
         }
         held.extend(world.kit.states::<Reservation>().values().map(|state| state.status.name()));
+        let events = world.kit.states::<Reservation>().into_keys().flat_map(|id| world.kit.events::<Reservation>(id));
+        cart_events.extend(events.filter_map(|event| Some(Reservation::event(&event)?.0)));
+        removals += world.removed.len();
     }
+    for event in ["changed", "change_refused", "change_abandoned", "hand_over_delayed"] {
+        assert!(cart_events.contains(event), "{event} was never seen: {cart_events:?}");
+    }
+    assert!(removals >= 10, "only {removals} SKUs were removed");
     assert_eq!(held, BTreeSet::from(["committed", "expired", "rejected", "released"]));
     let expected = [
         "authorized",

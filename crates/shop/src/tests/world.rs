@@ -11,7 +11,11 @@ use crate::{
 };
 use quorate_entity::Entity;
 use quorate_testing::{self as kit, Message};
-use std::{borrow::Cow, collections::BTreeMap, time::Duration};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 pub const START_MS: u64 = kit::World::START_MS;
 
@@ -20,6 +24,8 @@ pub struct World {
     pub gateway: Gateway,
     /// Per SKU: the sum of all changes by people.
     pub supplied: BTreeMap<String, i64>,
+    /// The SKUs that were ever removed.
+    pub removed: BTreeSet<String>,
 }
 
 impl World {
@@ -31,7 +37,7 @@ impl World {
             .check_events::<Stock>(check_stock)
             .check_events::<Reservation>(check_reservation)
             .check_events::<Payment>(check_payment);
-        Self { kit, gateway: Gateway::default(), supplied: BTreeMap::new() }
+        Self { kit, gateway: Gateway::default(), supplied: BTreeMap::new(), removed: BTreeSet::new() }
     }
 
     /// Sends a command, which the runtime must not refuse.
@@ -99,12 +105,15 @@ impl World {
         self.supply(sku, &stock::Command::Put { on_hand, backorder_limit: 0 })
     }
 
-    /// Sends a `Put` or `Adjust`, and keeps a separate record of it.
+    /// Sends a change by people, and keeps a separate record of it.
     pub fn supply(&mut self, sku: &str, command: &stock::Command) -> Result<stock::Reply, stock::Rejection> {
         let on_hand = |world: &World| world.kit.state::<Stock>(sku).levels.on_hand as i64;
         let before = on_hand(self);
         let reply = self.ask::<Stock>(sku, command)?;
         *self.supplied.entry(sku.into()).or_default() += on_hand(self) - before;
+        if *command == stock::Command::Remove {
+            self.removed.insert(sku.into());
+        }
         Ok(reply)
     }
 
@@ -161,8 +170,11 @@ impl World {
             let supplied = self.supplied.get(sku).copied().unwrap_or(0);
             ensure(state.open.is_empty() && levels.reserved == 0, || format!("{sku} stays reserved"))?;
             ensure(state.waiting.is_empty(), || format!("someone waits for {sku} for ever"))?;
-            ensure(levels.committed == taken, || format!("{sku}: {levels:?}, orders took {taken}"))?;
-            ensure(levels.returned == returned, || format!("{sku}: {levels:?}, customers sent {returned} back"))?;
+            // A removal sets these two counters back.
+            if !self.removed.contains(sku) {
+                ensure(levels.committed == taken, || format!("{sku}: {levels:?}, orders took {taken}"))?;
+                ensure(levels.returned == returned, || format!("{sku}: {levels:?}, customers sent {returned} back"))?;
+            }
             let expected = supplied + returned as i64 - taken as i64;
             ensure(levels.on_hand as i64 == expected, || format!("{sku}: {levels:?}, supplied {supplied}"))?;
         }

@@ -178,7 +178,7 @@ impl Announced for Payment {
 impl Announced for Reservation {
     fn words() -> Vec<&'static str> {
         let statuses = reservation::Status::ALL.into_iter().filter(|status| *status != reservation::Status::Pending);
-        [CREATED, EXTENDED].into_iter().chain(statuses.map(reservation::Status::name)).collect()
+        [CREATED, EXTENDED, UPDATED].into_iter().chain(statuses.map(reservation::Status::name)).collect()
     }
 
     fn mark(state: &reservation::State) -> Mark {
@@ -188,6 +188,7 @@ impl Announced for Reservation {
     fn word(before: Mark, event: &reservation::Event, after: Mark) -> Option<&'static str> {
         match event.fact {
             reservation::Fact::Extended { .. } => Some(EXTENDED),
+            reservation::Fact::Changed { .. } => Some(UPDATED),
             _ => before.change(after),
         }
     }

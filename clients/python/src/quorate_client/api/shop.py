@@ -348,11 +348,16 @@ class Inventory:
         body = {"on_hand": on_hand, "counted": counted, "backorder_limit": backorder_limit}
         return await self._caller.write(Stock, "PATCH", stock_path(sku), body)
 
+    async def delete(self, sku: str, *, if_version: int | None = None, idempotency_key: str | None = None) -> None:
+        """Removes a SKU. Raises `ConflictError` while units are reserved, backordered, or sold and not shipped."""
+        await self._caller.write(object, "DELETE", stock_path(sku), key=idempotency_key, if_version=if_version)
+
     async def import_table(
         self,
         table: bytes,
         *,
         media_type: str = "text/csv",
+        charset: str | None = None,
         columns: Mapping[str, str] | None = None,
         dry_run: bool = False,
         idempotency_key: str | None = None,
@@ -360,8 +365,11 @@ class Inventory:
         """Sets the stock of many SKUs from the bytes of a file. `dry_run` changes nothing. See docs/shop/tables.md.
 
         `columns` names the header for a field, as in `{"sku": "Part", "counted": "Shelf"}`. The other fields are
-        `on_hand`, `location` and `backorder_limit`.
+        `on_hand`, `location` and `backorder_limit`. `charset` names the encoding of a file that is not in UTF-8 and has
+        no byte order mark, as in `"windows-1250"`.
         """
+        if charset is not None:
+            media_type = f"{media_type}; charset={charset}"
         named = {f"column.{field}": header for field, header in (columns or {}).items()}
         response = await self._caller.request(
             "POST",
@@ -386,6 +394,19 @@ class Inventory:
 
     async def reservation(self, reservation_id: str) -> Reservation:
         return await self._caller.read(Reservation, f"/v1/reservations/{quote(reservation_id, safe='')}")
+
+    async def update_reservation(
+        self,
+        reservation_id: str,
+        items: Sequence[Units],
+        *,
+        if_version: int | None = None,
+        idempotency_key: str | None = None,
+    ) -> Reservation:
+        """Holds `items` in place of the present ones. After a `ConflictError`, the reservation has its old items."""
+        path = f"/v1/reservations/{quote(reservation_id, safe='')}"
+        body = {"items": list(items)}
+        return await self._caller.write(Reservation, "PATCH", path, body, key=idempotency_key, if_version=if_version)
 
     async def commit(self, reservation_id: str) -> Reservation:
         """Takes the units."""

@@ -26,7 +26,7 @@ pub(crate) enum Kind {
     Order,
     /// A change of a payment.
     Payment,
-    /// An export, a change of a webhook, or another one of the [`ACTIONS`].
+    /// An export, a change of a webhook, the removal of a SKU, or another one of the [`ACTIONS`].
     Other,
 }
 
@@ -57,6 +57,8 @@ impl Kind {
             ("payments", _) => Some(Self::Payment),
             // An endpoint gets the data of all orders.
             ("webhook_endpoints", _) => Some(Self::Other),
+            // A removed SKU loses its own list of changes.
+            ("inventory", _) if method == Method::DELETE => Some(Self::Other),
             _ => by_action(),
         }
     }
