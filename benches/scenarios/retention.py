@@ -22,7 +22,7 @@ MINUTES_MIN = 9
 SETTINGS = ["shard.idempotency_retention=10s", "storage.purge_after=30s", "storage.segment_bytes=1MiB",
             "storage.reserve_bytes=0"]
 RETENTION = ["shop.retention.redact_after=10s", "shop.retention.delete_after=20s",
-             "shop.retention.stock_snapshot_every=500"]
+             "shop.retention.unshipped=true", "shop.retention.stock_snapshot_every=500"]
 
 parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
 parser.add_argument("--minutes", type=int, default=MINUTES_MIN)

@@ -155,9 +155,10 @@ async fn interrupted_import_is_repeated_and_the_last_line_of_an_id_counts() {
 }
 
 #[tokio::test]
-async fn dry_run_by_email_names_the_customers() {
+async fn erase_by_email_names_the_customers_and_waits_for_shipments() {
     let cluster = Cluster::start(1).await;
-    let (node, items) = (cluster.node(0), json!([{"sku": "unknown", "quantity": 1, "unit_price": 1}]));
+    let (node, items) = (cluster.node(0), json!([{"sku": "mug", "quantity": 1, "unit_price": 500}]));
+    assert!(node.put("/v1/inventory/mug", &json!({"on_hand": 1})).await.is_success());
     let order = json!({
         "customer_id": "guest_7", "email": "Ada@example.org", "currency": "USD", "payment_method": "pm_card_ok", "items": items,
     });
@@ -165,5 +166,7 @@ async fn dry_run_by_email_names_the_customers() {
     let erase = ["erase", "--email", "ada@EXAMPLE.org", "--url", &node.url, "--dry-run"];
     let said = succeeded(&run(&erase).await);
     assert!(said.contains(placed["id"].as_str().expect("an id")) && said.contains("guest_7"), "{said}");
-    assert!(succeeded(&run(&erase[..5]).await).contains("is done: 1 redacted"));
+    assert!(succeeded(&run(&erase[..5]).await).contains("the order has units left to ship"));
+    let forced = [&erase[..5], &["--unshipped"]].concat();
+    assert!(succeeded(&run(&forced).await).contains("is done: 2 redacted"));
 }

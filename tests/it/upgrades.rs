@@ -1,6 +1,11 @@
 //! Clusters in which some nodes speak the protocol of the last release.
 
-use crate::support::harness::{PATIENCE, wait_until};
+mod trials;
+
+use crate::{
+    entities::successors,
+    support::harness::{PATIENCE, wait_until},
+};
 use axum::{body::Body, http};
 use quorate::{
     Cluster, Config,
@@ -33,6 +38,24 @@ async fn takes_effect(feature: Feature, last: &Node) -> bool {
             Err(Unavailable::OutcomeUnknown { .. }) => false,
             other => panic!("the actor fails on each request, but this one gets {other:?}"),
         },
+        Feature::ReservationChanges => {
+            let items = |quantity: u32| serde_json::json!([{"sku": "mug", "quantity": quantity}]);
+            ask_shop(last, "PUT", "/v1/inventory/mug", serde_json::json!({"on_hand": 1_000_000})).await;
+            let cart = serde_json::json!({"items": items(1), "ttl": "1h"});
+            let cart = ask_shop(last, "POST", "/v1/reservations", cart).await;
+            let path = format!("/v1/reservations/{}", cart["id"].as_str().unwrap_or("res_none"));
+            ask_shop(last, "PATCH", &path, serde_json::json!({"items": items(2)})).await["items"] == items(2)
+        }
+        Feature::SkuRemoval => {
+            ask_shop(last, "PUT", "/v1/inventory/mgu", serde_json::json!({"on_hand": 1})).await;
+            ask_shop(last, "DELETE", "/v1/inventory/mgu", serde_json::json!({})).await["deleted"] == true
+        }
+        Feature::Retirement => successors::successor_has_new_versions(&last.cluster).await,
+        Feature::TaskLetters => trials::oldest_letter_outlives_failed_tasks(last).await,
+        Feature::UnshippedErasure => trials::erasure_takes_unshipped(last).await,
+        Feature::GoneEndpoints => trials::gone_endpoint_is_disabled(last).await,
+        Feature::AcknowledgedRefunds => trials::acknowledged_order_is_to_ship(last).await,
+        Feature::Inspector => crate::http::inspector::rejected_tell_is_recorded(&last.cluster).await,
         Feature::GuardedWebhooks => new_endpoint_is_guarded(last).await,
     }
 }
@@ -51,7 +74,16 @@ async fn new_endpoint_is_guarded(node: &Node) -> bool {
         "{}",
     )
     .await;
-    !state.guarded.is_empty()
+    !state.flags.guarded.is_empty()
+}
+
+/// Returns the body of the response, which may be a problem.
+async fn ask_shop(node: &Node, method: &str, path: &str, body: serde_json::Value) -> serde_json::Value {
+    let request = http::Request::builder().method(method).uri(path).header("content-type", "application/json");
+    let request = request.body(Body::from(body.to_string())).expect("a request");
+    let response = crate::http::router(node.cluster.clone()).oneshot(request).await.expect("a response");
+    let body = axum::body::to_bytes(response.into_body(), usize::MAX).await.expect("a body");
+    serde_json::from_slice(&body).expect("JSON")
 }
 
 async fn until_it_works(feature: Feature, last: &Node) {
@@ -157,6 +189,9 @@ impl Node {
         network.set_next_protocol(name, protocol);
         let environment = Environment { storage: storage.clone(), network: network.clone(), gossip: None };
         let builder = Cluster::simulated(config, environment).actor(Hosting::on_demand(), |_| (Broken, ()));
+        let builder = builder.entity::<successors::Cart>();
+        let builder = builder.entity::<trials::Letters>();
+        let builder = builder.entity::<crate::http::inspector::Account>();
         let cluster = builder.app(quorate::shop::Shop::new()).start().await.expect("the node starts");
         Self { name, network, storage, cluster }
     }

@@ -143,6 +143,8 @@ async fn erased_address_is_in_no_file_not_in_postgresql_and_in_no_restored_clust
     mirrored::once(&original.plan, &postgres, &["--events"]).await;
     assert!(postgres.dump().contains(MARK));
 
+    // The backups lack this shipment.
+    assert!(node.post(&format!("{}/fulfillments", orders[0]), &json!({}), &[]).await.is_success());
     let request = json!({"customer_id": "alice", "documents": [{"collection": "carts", "id": "alice"}]});
     assert_eq!(node.post("/admin/v1/erasures", &request, &[("idempotency-key", "forget")]).await.status, 202);
     let erasure = done_erasure(node).await;

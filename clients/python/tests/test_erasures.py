@@ -24,10 +24,12 @@ async def test_erasure_redacts_the_order_and_deletes_the_document(app):
         wait=10,
     )
     await app.documents.put("carts", "erased-ada", {"street": "1 High Street"})
-    subject = {"customer_id": "erased-ada", "documents": [("carts", "erased-ada")]}
+    subject = {"customer_id": "erased-ada", "documents": [("carts", "erased-ada")], "unshipped": True}
     listed = await app.erasures.create(dry_run=True, **subject)
     assert [entity["type"] for entity in listed["data"]] == ["document", "order", "payment"]
-    by_email = await app.erasures.create(email="ADA@example.org", dry_run=True)
+    waiting = await app.erasures.create(customer_id="erased-ada", dry_run=True)
+    assert [entity["action"] for entity in waiting["data"]] == ["wait", "redact"]
+    by_email = await app.erasures.create(email="ADA@example.org", unshipped=True, dry_run=True)
     assert {"type": "order", "id": order["id"], "action": "redact", "customer_id": "erased-ada"} in by_email["data"]
 
     erasure = await app.erasures.create(**subject)
@@ -65,6 +67,7 @@ def test_error_for_an_unknown_field_names_the_fields_of_all_apps(cluster):
 
 def test_node_for_tests_takes_its_retention_from_the_environment(monkeypatch):
     monkeypatch.setenv("QUORATE__SHOP__RETENTION__REDACT_AFTER", "30d")
+    monkeypatch.setenv("QUORATE__SHOP__RETENTION__UNSHIPPED", "true")
     with node_in_memory() as url:
         shop, items = Quorate(url).sync, [{"sku": "quill", "quantity": 1, "unit_price": 700}]
         shop.inventory.put("quill", on_hand=1)

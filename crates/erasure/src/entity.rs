@@ -37,6 +37,9 @@ pub struct State {
     parts: u64,
     pub redacted: u64,
     pub erased: u64,
+    /// True if it does not wait for goods that are still to ship.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    unshipped: bool,
 }
 
 /// The search for a person's entities: first by the customer's id, and then by the e-mail address.
@@ -77,6 +80,9 @@ pub enum Command {
         checksum: u16,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         email: Option<String>,
+        /// `true` needs the feature `UnshippedErasure`.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        unshipped: bool,
     },
     /// A job has ended after this number of pauses. It has no report if it was given up.
     Reported { pauses: u64, report: Option<Report> },
@@ -92,6 +98,8 @@ pub enum Step {
     Erase {
         entities: Vec<EntityKey>,
         part: Option<u64>,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        unshipped: bool,
     },
 }
 
@@ -120,10 +128,10 @@ impl Entity for Erasure {
 
     fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Self> {
         match command {
-            Command::Begin { customer_id, entities, checksum, email } if state.created_at_ms.is_none() => {
+            Command::Begin { customer_id, entities, checksum, email, unshipped } if state.created_at_ms.is_none() => {
                 let search = Search::of(customer_id, email);
                 let created_at_ms = Some(context.now_ms);
-                let begun = State { created_at_ms, checksum, search, pending: entities, ..State::default() };
+                let begun = State { created_at_ms, checksum, search, pending: entities, unshipped, ..State::default() };
                 go_on(state, begun, 0, context)
             }
             Command::Begin { checksum, .. } if checksum == state.checksum => Decision::reply(()),
@@ -188,13 +196,13 @@ impl State {
     fn next_step(&self) -> Step {
         if !self.pending.is_empty() {
             let entities = self.pending.iter().take(BATCH_MAX).cloned().collect();
-            return Step::Erase { entities, part: Some(self.parts) };
+            return Step::Erase { entities, part: Some(self.parts), unshipped: self.unshipped };
         }
         if let Some(search) = self.next_search() {
             return Step::Search(search.clone());
         }
         let entities = self.waiting.iter().take(BATCH_MAX).map(|waiting| waiting.key.clone()).collect();
-        Step::Erase { entities, part: None }
+        Step::Erase { entities, part: None, unshipped: self.unshipped }
     }
 
     fn after(&self, report: Report) -> Self {
@@ -270,7 +278,7 @@ mod tests {
         assert_eq!((state.status(), state.parts, state.search.is_some()), (Status::Waiting, 10, true));
 
         let second = state.after(all_wait(state.next_step())).next_step();
-        assert_eq!(second, Step::Erase { entities: keys(2 * BATCH_MAX).split_off(BATCH_MAX), part: None });
+        assert_eq!(second, Step::Erase { entities: keys(2 * BATCH_MAX).split_off(BATCH_MAX), part: None, unshipped: false });
         let freed = state.after(Report::Handled { entities: keys(1), waiting: Vec::new(), redacted: 1, erased: 0 });
         assert!(matches!(freed.next_step(), Step::Search(_)), "{:?}", freed.next_step());
     }

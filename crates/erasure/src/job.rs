@@ -61,7 +61,7 @@ impl Eraser {
                     self.kinds.search(&cluster, search.person(), search.after.as_ref()).await.map_err(again)?;
                 Ok(Report::Found { entities: found.into_iter().map(|(key, _)| key).collect(), rest })
             }
-            Step::Erase { entities, part } => self.erase(&cluster, erasure, entities, part).await,
+            Step::Erase { entities, part, unshipped } => self.erase(&cluster, erasure, entities, part, unshipped).await,
         }
     }
 
@@ -71,8 +71,9 @@ impl Eraser {
         erasure: &str,
         entities: Vec<EntityKey>,
         part: Option<u64>,
+        unshipped: bool,
     ) -> Result<Report, TaskError> {
-        let groups = outcomes(&self.kinds, cluster, &entities, Mode::Apply { erasure }).await.map_err(again)?;
+        let groups = outcomes(&self.kinds, cluster, &entities, Mode::Apply { erasure, unshipped }).await.map_err(again)?;
         // A restore finds the children through their parents, so a record stays small.
         let recorded: Vec<EntityKey> =
             groups.iter().take(entities.len()).flatten().map(|(key, _)| key.clone()).collect();

@@ -66,11 +66,16 @@ pub trait Kind: Send + Sync + 'static {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode<'a> {
     /// Change nothing.
-    DryRun,
+    DryRun {
+        /// See [`Mode::takes_unshipped`].
+        unshipped: bool,
+    },
     /// Change the entity.
     Apply {
         /// The id of the erasure.
         erasure: &'a str,
+        /// See [`Mode::takes_unshipped`].
+        unshipped: bool,
     },
 }
 
@@ -151,10 +156,16 @@ impl Outcome {
 }
 
 impl Mode<'_> {
+    /// True if the erasure does not wait for goods that are still to ship.
+    pub fn takes_unshipped(self) -> bool {
+        let (Self::DryRun { unshipped } | Self::Apply { unshipped, .. }) = self;
+        unshipped
+    }
+
     /// Options with which a command takes effect once for each erasure. So a repeated job gets the first answer, and
     /// does not delete an entity that was created again meanwhile. `None` in a dry run.
     pub fn once(self) -> Option<AskOptions> {
-        let Self::Apply { erasure } = self else { return None };
+        let Self::Apply { erasure, .. } = self else { return None };
         let idempotency = Idempotency { key: erasure.to_owned(), fingerprint: [0; 16] };
         Some(AskOptions { idempotency: Some(idempotency), ..AskOptions::default() })
     }

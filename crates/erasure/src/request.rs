@@ -39,6 +39,9 @@ pub struct CreateErasure {
     #[serde(default)]
     #[schema(max_items = 1000)]
     entities: Vec<ErasedEntity>,
+    /// Also redact orders with units left to ship, which lose their addresses. Otherwise the erasure waits for them.
+    #[serde(default)]
+    unshipped: bool,
     /// Change nothing, and list what would go.
     #[serde(default)]
     dry_run: bool,
@@ -64,6 +67,7 @@ pub struct Request {
     pub email: Option<String>,
     /// Sorted, and each one once.
     pub entities: Vec<EntityKey>,
+    pub unshipped: bool,
     pub is_dry_run: bool,
 }
 
@@ -71,7 +75,7 @@ impl Request {
     pub fn read(mut body: Map<String, Value>, kinds: &Kinds) -> Result<Self, Problem> {
         refuse_unknown_fields(&body, kinds)?;
         let mut keys = take_fields(&mut body, kinds)?;
-        let CreateErasure { customer_id, email, entities, dry_run } =
+        let CreateErasure { customer_id, email, entities, unshipped, dry_run } =
             parse(Value::Object(body).to_string().as_bytes())?;
         for (at, ErasedEntity { entity_type, id }) in entities.into_iter().enumerate() {
             if kinds.get(&entity_type).is_none() {
@@ -90,7 +94,7 @@ impl Request {
         if keys.len() > NAMED_MAX {
             return Err(wrong("body", format!("names {} entities; the limit is {NAMED_MAX}", keys.len())));
         }
-        Ok(Self { customer_id, email, entities: keys.into_iter().collect(), is_dry_run: dry_run })
+        Ok(Self { customer_id, email, entities: keys.into_iter().collect(), unshipped, is_dry_run: dry_run })
     }
 }
 
@@ -120,7 +124,7 @@ fn address(given: &str) -> Result<String, Problem> {
 
 /// serde's own error would leave out the fields of the kinds.
 fn refuse_unknown_fields(body: &Map<String, Value>, kinds: &Kinds) -> Result<(), Problem> {
-    let mut known = vec!["customer_id", "email", "entities", "dry_run"];
+    let mut known = vec!["customer_id", "email", "entities", "unshipped", "dry_run"];
     for (_, field) in kinds.fields() {
         known.push(field.name);
     }

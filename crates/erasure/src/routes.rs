@@ -26,6 +26,7 @@ use quorate_http::{
     routes,
 };
 use quorate_runtime::{
+    __private::Feature,
     Cluster,
     cluster::{AskOptions, Consistency, Listing},
 };
@@ -72,7 +73,8 @@ pub async fn records(
 /// Erase a person.
 ///
 /// Orders and payments are redacted: their amounts stay. All other entities are deleted. An order that is in progress is
-/// redacted when it has settled. A dry run lists the named entities, and up to 1,000 of the person's with their payments.
+/// redacted when it has settled, and one with units left to ship when they have left. A dry run lists the named entities,
+/// and up to 1,000 of the person's with their payments.
 #[utoipa::path(
     post, operation_id = "create_erasure", path = "/admin/v1/erasures", tag = "administration",
     params(KeyHeader),
@@ -90,6 +92,9 @@ pub async fn create(Extension(kinds): Extension<Kinds>, change: Change<Body>) ->
     if request.is_dry_run {
         return Ok(Json(Box::pin(dry_run(cluster, &kinds, request)).await?).into_response());
     }
+    if request.unshipped {
+        cluster.require(Feature::UnshippedErasure)?;
+    }
     // The key determines the id, so a retry reaches the same erasure through any node, and at any later time.
     let (id, checksum) = match &options.idempotency {
         Some(given) => {
@@ -98,8 +103,8 @@ pub async fn create(Extension(kinds): Extension<Kinds>, change: Change<Body>) ->
         }
         None => (identity::random_id("era_"), 0),
     };
-    let Request { customer_id, email, entities, .. } = request;
-    let begin = Command::Begin { customer_id, entities, checksum, email };
+    let Request { customer_id, email, entities, unshipped, .. } = request;
+    let begin = Command::Begin { customer_id, entities, checksum, email, unshipped };
     let asked = cluster.entity::<Erasure>(id.as_str()).ask_with(begin, options).await;
     let answer = asked.map_err(|error| Problem::of_ask(error, |_: Rejection| Problem::key_reused()))?;
     let mut response = (StatusCode::ACCEPTED, Json(AcceptedErasure { id, status: Status::Running })).into_response();
@@ -169,7 +174,7 @@ async fn dry_run(cluster: &Cluster, kinds: &Kinds, request: Request) -> Result<L
         search = step.continued(rest);
     }
     let entities: Vec<_> = customers.keys().cloned().collect();
-    let groups = job::outcomes(kinds, cluster, &entities, Mode::DryRun).await?;
+    let groups = job::outcomes(kinds, cluster, &entities, Mode::DryRun { unshipped: request.unshipped }).await?;
     let outcomes: BTreeMap<_, _> = groups.into_iter().flatten().collect();
     let view = |(key, outcome)| AffectedEntity::of(&key, outcome, customers.remove(&key).flatten());
     Ok(List { data: outcomes.into_iter().filter_map(view).collect(), has_more: search.is_some() })

@@ -38,7 +38,15 @@ macro_rules! features {
 }
 
 features! {
+    ReservationChanges = 7, "a change of a reservation's items";
+    SkuRemoval = 7, "the removal of a SKU";
     ActorFailed = 7, "the error that names the failure of a hosted actor";
+    TaskLetters = 7, "the separate limit for the dead letters of tasks";
+    UnshippedErasure = 7, "an erasure with `unshipped`";
+    GoneEndpoints = 7, "the disabling of a webhook endpoint that answers 410";
+    AcknowledgedRefunds = 7, "the record that staff ship an order in spite of its refund";
+    Retirement = 7, "the end of an erased entity's timers and versions";
+    Inspector = 7, "the inspector of entities";
     GuardedWebhooks = 7, "the check of each address that a webhook dials";
 }
 

@@ -34,11 +34,19 @@ const PAGE: usize = 100;
 pub(crate) trait Personal: Folded + Shown {
     /// `None` if it is not redacted.
     fn redacted_at_ms(state: &Self::State) -> Option<u64>;
-    /// The reason why the entity still needs its data.
-    fn obstacle(state: &Self::State) -> Option<&'static str>;
+    /// The reason why the entity still needs its data. With `unshipped`, goods that are still to ship are none.
+    fn obstacle(state: &Self::State, unshipped: bool) -> Option<&'static str>;
     /// Drops the personal data of an event.
     fn redact_event(event: &mut Self::Event);
     fn redact_command(timeline: Timeline) -> Self::Command;
+}
+
+/// The options of [`redact`].
+#[derive(Clone, Copy)]
+pub(crate) struct Redaction {
+    pub is_dry_run: bool,
+    /// True if it does not wait for goods that are still to ship.
+    pub unshipped: bool,
 }
 
 struct Orders;
@@ -48,6 +56,12 @@ struct Payments;
 /// The shop's entity types that erasures reach.
 pub fn kinds() -> Vec<Arc<dyn Kind>> {
     vec![Arc::new(Orders), Arc::new(Payments)]
+}
+
+impl From<Mode<'_>> for Redaction {
+    fn from(mode: Mode<'_>) -> Self {
+        Self { is_dry_run: matches!(mode, Mode::DryRun { .. }), unshipped: mode.takes_unshipped() }
+    }
 }
 
 impl Kind for Orders {
@@ -61,7 +75,7 @@ impl Kind for Orders {
         id: &'a str,
         mode: Mode<'a>,
     ) -> BoxFuture<'a, Result<Outcome, Problem>> {
-        Box::pin(redact::<Order>(cluster, id, mode == Mode::DryRun))
+        Box::pin(redact::<Order>(cluster, id, mode.into()))
     }
 
     fn of_customer<'a>(
@@ -102,7 +116,7 @@ impl Kind for Payments {
         id: &'a str,
         mode: Mode<'a>,
     ) -> BoxFuture<'a, Result<Outcome, Problem>> {
-        Box::pin(redact::<Payment>(cluster, id, mode == Mode::DryRun))
+        Box::pin(redact::<Payment>(cluster, id, mode.into()))
     }
 
     fn discards(&self, letter: &DeadEffect) -> bool {
@@ -127,15 +141,15 @@ pub(crate) fn redact_reason(reason: &mut String) {
 }
 
 /// Redacts one entity, unless it still needs its data.
-pub(crate) async fn redact<E: Personal>(cluster: &Cluster, id: &str, is_dry_run: bool) -> Result<Outcome, Problem> {
+pub(crate) async fn redact<E: Personal>(cluster: &Cluster, id: &str, options: Redaction) -> Result<Outcome, Problem> {
     let entity = cluster.entity::<E>(id);
     for _ in 0..ATTEMPTS_MAX {
         let found = entity.state(Consistency::Linearizable).await?;
-        match (found.version, E::redacted_at_ms(&found.state), E::obstacle(&found.state)) {
+        match (found.version, E::redacted_at_ms(&found.state), E::obstacle(&found.state, options.unshipped)) {
             (0, ..) => return Ok(Outcome::Absent),
             (_, Some(_), _) => return Ok(Outcome::Redacted),
             (_, None, Some(obstacle)) => return Ok(Outcome::Waiting(obstacle.to_owned())),
-            (_, None, None) if is_dry_run => return Ok(Outcome::Redacted),
+            (_, None, None) if options.is_dry_run => return Ok(Outcome::Redacted),
             (_, None, None) => {}
         }
         let unchanged = AskOptions { if_version: Some(found.version), ..AskOptions::default() };

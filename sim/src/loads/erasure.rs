@@ -1,5 +1,6 @@
 //! Puts a marked text into a document, a task, a workflow, an actor and an order, and erases them.
 //!
+//! An order that is confirmed keeps its text until it is shipped.
 //! When an erasure is done, no read shows the text. After `storage.purge_after` in a healed cluster, no disk has it.
 
 use super::{
@@ -42,7 +43,7 @@ impl Erasure {
         client.write(client.request("PUT", "/v1/inventory/gift", json!({"on_hand": 1_000})), &[200, 201]).await;
         let mut people = 0..;
         while client.pause(PAUSE_MS).await {
-            let (request, paths) = create(client, &format!("p{}", people.next().unwrap_or(0))).await;
+            let (request, order, paths) = create(client, &format!("p{}", people.next().unwrap_or(0))).await;
             // Without a pause, the order is still in progress.
             if client.one_in(2) {
                 client.pause(PAUSE_MS).await;
@@ -53,8 +54,11 @@ impl Erasure {
             sleep(Duration::from_millis(30)).await;
             if client.until(&path, |erasure| erasure["status"] != "running").await["status"] == "waiting" {
                 counters::count(WAITS);
+                ship(client, &order).await;
                 client.until(&path, |erasure| erasure["status"] == "done").await;
             }
+            let erased = client.read(&order).await;
+            client.expect(erased["status"] != "confirmed", || format!("LOST: {order} is erased, and not shipped"));
             if !client.is_stopped() {
                 counters::count(IN_FAULTS);
             }
@@ -87,8 +91,18 @@ impl Erasure {
     }
 }
 
-/// Stores the data of a person. Returns the request that erases it, and the paths of the entities.
-async fn create(client: &Client, person: &str) -> (Value, Vec<String>) {
+/// Ships the order when it is confirmed, unless it fails before.
+async fn ship(client: &Client, path: &str) {
+    let has_settled = |order: &Value| ["confirmed", "cancelled", "rejected", "expired"].contains(&text(&order["status"]));
+    let order = client.until(path, has_settled).await;
+    if order["status"] == "confirmed" {
+        client.expect(order["redacted_at"].is_null(), || format!("LOST: {path} is erased before its shipment"));
+        client.write(client.request("POST", &format!("{path}/fulfillments"), json!({})), &[200]).await;
+    }
+}
+
+/// Stores the data of a person. Returns the request that erases it, the path of the order, and those of all entities.
+async fn create(client: &Client, person: &str) -> (Value, String, Vec<String>) {
     let create = |method, path: &str, body| client.write(client.request(method, path, body), &[201, 202]);
     let [document, workflow, actor] =
         ["documents", "workflows", "actors"].map(|of| format!("/v1/{of}/people/{person}"));
@@ -121,7 +135,7 @@ async fn create(client: &Client, person: &str) -> (Value, Vec<String>) {
         false => request["email"] = format!("{customer}@EXAMPLE.org").into(),
     }
     let (events, payment) = (format!("{order}/events?limit=100"), order.replace("orders/ord_", "payments/pay_"));
-    (request, vec![document, workflow, actor, task, order, events, payment])
+    (request, order.clone(), vec![document, workflow, actor, task, order, events, payment])
 }
 
 /// Call it when the cluster has healed, and the last erasure is done.

@@ -115,7 +115,9 @@ async fn begin(client: &Client, erased: &Erased) -> Result<String, Failure> {
         erased.entities.iter().map(|key| json!({"type": &*key.entity_type, "id": &*key.id})).collect();
     // A record can be replaced by one with more entities.
     let key = format!("restore-{}-{}-{}-{}", erased.cluster, erased.erasure, erased.part, entities.len());
-    let (body, headers) = (json!({"entities": entities}), [("idempotency-key", key.as_str())]);
+    // The backup lacks the shipments that came after it, so a repetition cannot wait for them.
+    let body = json!({"entities": entities, "unshipped": true});
+    let headers = [("idempotency-key", key.as_str())];
     let response = client.post(ERASURES, &body, &headers).await.map_err(|error| failure(&error))?;
     Ok(accept(&client.url(), ERASURES, &response)?["id"].as_str().unwrap_or_default().to_owned())
 }

@@ -122,7 +122,8 @@ pub(super) fn write(data: Data) -> Result<Unpacked, Error> {
         match given_up {
             None => put(&mut shards[shard], keys::outbox(number), &outgoing)?,
             Some((error, at_ms)) => {
-                put(&mut shards[shard], keys::dead_letter(number), &DeadLetter { outgoing, error, at_ms })?;
+                let letter = DeadLetter { outgoing, error, at_ms, pool: Default::default() };
+                put(&mut shards[shard], keys::dead_letter(number), &letter)?;
             }
         }
     }

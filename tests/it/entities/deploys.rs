@@ -3,7 +3,7 @@
 use super::nodes::{Nodes, until};
 use quorate::{entity::codec, prelude::*, testing::assert_stored_readable};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use std::{fmt::Debug, marker::PhantomData};
+use std::{fmt::Debug, marker::PhantomData, time::Duration};
 
 /// The state or the event of a meter.
 trait Form: Debug + Default + Clone + Serialize + DeserializeOwned + Send + Sync + 'static {
@@ -183,6 +183,7 @@ async fn list_of_an_old_owner_fails_rather_than_lack_an_entity() {
 async fn build_that_would_misread_is_refused_and_changes_nothing() {
     let mut nodes = stored().await;
     assert_refused(&mut nodes, build::<Meter<MaybeTotal>>, "raise `STATE_VERSION`").await;
+    assert_refused(&mut nodes, build::<Meter<UsedAndLast>>, "lacks values").await;
     assert_refused(&mut nodes, build::<Meter<Used, Total>>, "raise `EVENT_VERSION`").await;
     assert_refused(&mut nodes, build::<Meter<Used, MaybeTotal>>, "`EVENT_VERSION` if `Event` has").await;
     assert_starts_and_reads::<Meter>(&mut nodes).await;
@@ -195,12 +196,45 @@ async fn build_that_would_misread_is_refused_and_changes_nothing() {
 #[tokio::test]
 async fn builds_that_read_rightly_start_and_so_does_a_rollback() {
     let mut nodes = stored().await;
-    assert_starts_and_reads::<Meter<UsedAndLast>>(&mut nodes).await;
     assert_starts_and_reads::<Meter<Total>>(&mut nodes).await;
     assert_starts_and_reads::<Meter<MaybeTotal, Total, 2>>(&mut nodes).await;
     assert_starts_and_reads::<Meter>(&mut nodes).await;
     // A single shard has all entities.
     assert_starts_and_reads::<Together>(&mut nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replicas_with_an_outdated_state_do_not_outvote_the_right_one() {
+    type Filled = Meter<UsedAndLast>;
+    let filled = |builder: Builder| {
+        let builder = builder.configure(|config| config.shard.audit_interval = Duration::from_millis(5));
+        build::<Filled>(builder).app_version("2").accept_misread("meter")
+    };
+    let mut nodes = Nodes::start(3, build::<Meter>).await;
+    nodes.restart(0, filled).await;
+    let meter = nodes.node(1).entity::<Meter>("a");
+    meter.ask_once("first", 10u64).await.expect("it adds");
+    nodes.checkpointed(meter.state(Consistency::Linearizable).await.expect("it is read").applied_index).await;
+    nodes.restart(1, filled).await;
+    nodes.restart(2, filled).await;
+
+    // Each replica acts on one comparison before it takes part in the next but one.
+    let right = nodes.node(0);
+    for round in 0..3 {
+        let other = right.entity::<Filled>("b");
+        other.ask_once(round.to_string(), 1u64).await.expect("it adds");
+        let index = other.state(Consistency::Linearizable).await.expect("it is read").applied_index;
+        until("all replicas are compared", async || {
+            let replicas = right.replicas().await;
+            let compared = replicas.iter().filter(|replica| replica.shard.0 == 0).filter_map(|replica| replica.compared);
+            compared.filter(|rows| rows.index >= index).count() == 3
+        })
+        .await;
+    }
+    assert!(right.replicas().await.iter().all(|replica| replica.bar.is_none() && replica.last_refill.is_none()));
+    let state = right.entity::<Filled>("a").state(Consistency::Local).await.expect("it is read").state;
+    assert_eq!(state.last, Some(10));
+    nodes.shutdown().await;
 }
 
 #[tokio::test]

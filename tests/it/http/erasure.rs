@@ -172,7 +172,7 @@ async fn redacted_order_loses_its_dead_letters_takes_no_new_texts_and_can_be_ref
     assert_eq!(read(&shop, &path).await["status"], "confirmed");
     assert_eq!(column(&read(&shop, LETTERS).await, "id").len(), 1);
 
-    erase(&shop, json!({"customer_id": MARK})).await;
+    erase(&shop, json!({"customer_id": MARK, "unshipped": true})).await;
     assert_eq!(read(&shop, LETTERS).await["data"], json!([]));
     let update = shop.send("PATCH", &path).json(&json!({"email": "ada@example.org"})).await_answer().await.is(409);
     assert_eq!(update.text("reason"), "redacted");
@@ -194,7 +194,7 @@ async fn erasure_waits_for_a_backorder_and_then_redacts_its_new_payment() {
     let (path, payment) = paths(&placed);
     shop.wait_until(&path, "it waits for stock", |order| order["status"] == "backordered").await;
 
-    let erasure = begin(&shop, &json!({"customer_id": MARK})).await;
+    let erasure = begin(&shop, &json!({"customer_id": MARK, "unshipped": true})).await;
     let waiting = until(&shop, &erasure, "waiting").await;
     assert_eq!(
         waiting["waiting_for"],
@@ -212,13 +212,36 @@ async fn erasure_waits_for_a_backorder_and_then_redacts_its_new_payment() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn erasure_waits_until_the_last_unit_is_shipped_or_cancelled() {
+    let shop = Shop::start(1).await;
+    shop.stock("mug", 10).await;
+    for last_step in ["fulfillments", "cancel"] {
+        let placed = post(&shop, "/v1/orders", last_step, &marked_order()).await;
+        let (path, _) = paths(&placed);
+        let one = json!({"items": [{"sku": "mug", "quantity": 1}]});
+        let entry = json!({"type": "order", "id": placed["id"], "reason": "the order has units left to ship"});
+        let listed = post(&shop, ROUTE, "dry", &json!({"customer_id": MARK, "dry_run": true})).await;
+        assert_eq!((&listed["data"][0]["action"], &listed["data"][0]["reason"]), (&json!("wait"), &entry["reason"]));
+        post(&shop, &format!("{path}/fulfillments"), "first", &one).await;
+
+        let erasure = begin(&shop, &json!({"customer_id": MARK})).await;
+        assert_eq!(until(&shop, &erasure, "waiting").await["waiting_for"], json!([entry]));
+        assert_eq!(read(&shop, &path).await["shipping_address"], placed["shipping_address"]);
+        post(&shop, &format!("{path}/{last_step}"), "last", &json!({})).await;
+        assert_eq!(counts(&until(&shop, &erasure, "done").await), (2, 0));
+        assert!(!stores_mark::<Order>(&shop, &path).await);
+    }
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn webhooks_that_were_not_sent_go_out_redacted() {
     let (shop, receiver) = (Shop::start(1).await, Receiver::open(|_, _| Fault::Refused(500)).await);
     shop.stock("mug", 10).await;
     post(&shop, "/v1/webhook_endpoints", "we", &json!({"url": receiver.url, "enabled_events": ["order.*"]})).await;
     let placed = post(&shop, "/v1/orders", "k", &marked_order()).await;
     receiver.wait_until("the first attempt fails", |receiver| !receiver.seen().is_empty()).await;
-    erase(&shop, json!({"customer_id": MARK})).await;
+    erase(&shop, json!({"customer_id": MARK, "unshipped": true})).await;
 
     receiver.change_temper(|_, _| Fault::None);
     shop.cluster.advance(Duration::from_secs(600)).await;
@@ -316,7 +339,7 @@ async fn erasure_by_email_finds_every_guest_and_spares_others_with_the_same_cust
         orders.push(post(&shop, "/v1/orders", key, &order).await);
     }
     let email = " ZOË.ZQ7@EXAMPLE.ORG\n";
-    let listed = post(&shop, ROUTE, "dry", &json!({"email": email, "dry_run": true})).await;
+    let listed = post(&shop, ROUTE, "dry", &json!({"email": email, "unshipped": true, "dry_run": true})).await;
     assert_eq!(json!(column(&listed, "type")), json!(["order", "order", "payment", "payment"]));
     for order in &orders[..2] {
         let entry =
@@ -324,7 +347,7 @@ async fn erasure_by_email_finds_every_guest_and_spares_others_with_the_same_cust
         assert!(listed["data"].as_array().expect("a list").contains(&entry), "{listed}");
     }
 
-    let erasure = erase(&shop, json!({"email": email, "customer_id": "member"})).await;
+    let erasure = erase(&shop, json!({"email": email, "customer_id": "member", "unshipped": true})).await;
     assert_eq!(counts(&erasure), (6, 0));
     for (order, customer_id) in orders.iter().zip(["redacted", "redacted", "guest", "redacted"]) {
         assert_eq!(read(&shop, &paths(order).0).await["customer_id"], customer_id);
@@ -345,6 +368,7 @@ async fn bad_erasure_is_refused_with_its_field() {
         (json!({"documents": too_many}), "body"),
         (json!({"customer_id": ""}), "customer_id"),
         (json!({"customer": "ada"}), "customer"),
+        (json!({"customer_id": "ada", "unshipped": "yes"}), "unshipped"),
         (json!({"email": "ada"}), "email"),
         (json!({"email": "Ada <ada@example.org>"}), "email"),
         (json!({"documents": "carts/ada"}), "documents"),

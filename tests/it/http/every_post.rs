@@ -197,6 +197,10 @@ async fn ready(shop: &Shop, post: &str, tag: &str) -> Ready {
         "/admin/v1/dead-letters/{id}/discard" => Ready::of_paths(&letter(shop, tag).await, "discard", "retry"),
         "/admin/v1/entities/{type}/{id}/stop" => Ready::of_paths(&stock(shop, tag).await, "stop", "resume"),
         "/admin/v1/entities/{type}/{id}/resume" => Ready::of_paths(&stock(shop, tag).await, "resume", "stop"),
+        "/admin/v1/entities/{type}/{id}/commands" => {
+            let adjust = |delta: i64| json!({"adjust": {"delta": delta, "reason": "found"}});
+            Ready::new(&(stock(shop, tag).await + "/commands"), adjust(1), adjust(2))
+        }
         _ => panic!("POST {post} is not in this table: say here how it is sent, so that its keys are tested"),
     }
 }

@@ -65,7 +65,7 @@ async fn allowed_range_gets_webhooks_and_each_new_url_is_guarded() {
     let old = store(&shop, "we_old", receiver.url.clone(), false).await;
     post(&shop, &old, json!({"url": format!("{}&other", receiver.url)})).await.is(200);
     let stored = shop.cluster.entity::<Endpoints>(ALL).state(Default::default()).await.expect("read").state;
-    assert_eq!(stored.guarded.len(), 2);
+    assert_eq!(stored.flags.guarded.len(), 2);
     shop.stop().await;
 }
 

@@ -27,7 +27,7 @@ async fn until_empty(shop: &Shop, list: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn old_orders_are_redacted_and_then_deleted_and_the_stock_adds_up() {
-    let ages = Retention { redact_after: Some(30 * DAY), delete_after: Some(90 * DAY), ..Retention::default() };
+    let ages = Retention { redact_after: Some(30 * DAY), delete_after: Some(90 * DAY), unshipped: true, ..Retention::default() };
     let (shop, receiver) = (start(ages).await, Receiver::willing().await);
     shop.stock("mug", 10).await;
     let endpoint =
@@ -65,7 +65,7 @@ async fn old_orders_are_redacted_and_then_deleted_and_the_stock_adds_up() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn backorder_outlives_its_age_and_is_deleted_with_its_payment_when_it_has_settled() {
-    let shop = start(Retention { delete_after: Some(DAY), ..Retention::default() }).await;
+    let shop = start(Retention { delete_after: Some(DAY), unshipped: true, ..Retention::default() }).await;
     shop.send("PUT", STOCK).json(&json!({"on_hand": 2, "backorder_limit": 5})).await_answer().await.is(200);
     post(&shop, "/v1/orders", "served", &marked_order()).await;
     let mut order = marked_order();
@@ -87,11 +87,29 @@ async fn backorder_outlives_its_age_and_is_deleted_with_its_payment_when_it_has_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn old_order_keeps_its_address_until_it_is_shipped() {
+    let shop = start(Retention { redact_after: Some(DAY), delete_after: Some(DAY), ..Retention::default() }).await;
+    shop.stock("mug", 10).await;
+    let placed = post(&shop, "/v1/orders", "owed", &marked_order()).await;
+    let (path, payment) = paths(&placed);
+    shop.cluster.advance(2 * DAY).await;
+    // A pass visits the payments of a shard after its orders.
+    shop.wait_until(&payment, "it is redacted", |payment| payment["redacted_at"].is_string()).await;
+    assert_eq!(read(&shop, &path).await["shipping_address"], placed["shipping_address"]);
+
+    post(&shop, &format!("{path}/fulfillments"), "parcel", &json!({})).await;
+    shop.cluster.advance(Duration::from_secs(120)).await;
+    until_empty(&shop, "/v1/orders").await;
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn owner_stores_its_progress_after_many_redactions() {
     const ORDERS: usize = 256;
     let builder = Cluster::in_memory(1).configure(|config| {
         config.cluster.shards = 1;
         config.shop.retention.redact_after = Some(DAY);
+        config.shop.retention.unshipped = true;
     });
     let shop = Shop::start_on(builder.app(quorate::shop::Shop::new()), 1).await;
     shop.stock("mug", 1000).await;

@@ -356,6 +356,29 @@ async fn a_disabled_endpoint_hears_nothing_and_not_later_either() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn endpoint_that_answers_410_is_disabled_with_its_reason_until_it_is_enabled() {
+    let shop = shop(2, 10_000).await;
+    let receiver = Receiver::open(|_, _| Fault::Refused(410)).await;
+    let endpoint = register(&shop, &receiver, &["order.created"]).await;
+    let refused = place(&shop, 0, "o-1").await;
+    let disabled = shop.wait_until(&path(&endpoint), "it is disabled", |it| it["status"] == "disabled").await;
+    assert_eq!(disabled["disabled_reason"], "the endpoint answered 410 Gone");
+    assert_eq!(shop.get(ROUTE).await_answer().await.is(200).body["data"], json!([disabled]));
+    shop.wait_until("/admin/v1/jobs", "its job ends", |jobs| jobs["data"] == json!([])).await;
+    let noted = change(&shop, &endpoint, json!({"description": "retired"})).await.is(200).body;
+    assert_eq!(noted["disabled_reason"], disabled["disabled_reason"]);
+
+    receiver.change_temper(|_, _| Fault::None);
+    change(&shop, &endpoint, json!({"disabled": false})).await.is(200);
+    let send = shop.send("POST", &format!("{}/send", path(&endpoint)));
+    send.json(&json!({"subject": refused})).await_answer().await.is(200);
+    receiver.wait_until("the refused event is sent again", |it| it.types_of(&refused) == ["order.created"]).await;
+    let by_client = change(&shop, &endpoint, json!({"disabled": true})).await.is(200).body;
+    assert_eq!(by_client.get("disabled_reason"), None);
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn status_200_counts_although_the_body_never_ends() {
     let shop = shop(1, 100).await;
     let receiver = Receiver::open(|_, _| Fault::EndlessBody).await;

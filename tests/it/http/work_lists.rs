@@ -177,6 +177,51 @@ async fn held_order_is_to_ship_once_staff_have_acknowledged_it() {
     shop.stop().await;
 }
 
+/// Orders with units left to ship, which have given all their money back in different ways.
+async fn given_back(shop: &Shop) -> [Sale<'_>; 4] {
+    let mut refunded = Sale::by_card(shop).await;
+    refunded.act("refunds", euros(13_999)).await;
+    assert_eq!(refunded.order["status"], "confirmed");
+    refunded.act("refunds", json!({})).await;
+    let mut credited = Sale::by_invoice(shop).await;
+    credited.act("credits", euros(14_000)).await;
+    let mut repaid = Sale::by_invoice(shop).await;
+    repaid.act("payments", euros(14_000)).await;
+    repaid.act("refunds", json!({})).await;
+    repaid.act("resolve", json!({"action": "refunded_outside"})).await;
+    let mut undone = Sale::by_card(shop).await;
+    undone.act("fulfillments", json!({})).await;
+    undone.act("refunds", json!({})).await;
+    assert_eq!(undone.order["status"], "fulfilled");
+    undone.undo("fulfillments").await;
+    [refunded, credited, repaid, undone]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unshipped_order_without_money_needs_attention_until_it_is_closed_or_acknowledged() {
+    let shop = furniture_shop(1).await;
+    let ways = [("resolve", json!({"action": "close"})), ("cancel", json!({}))];
+    for (action, body) in ways {
+        for mut sale in given_back(&shop).await {
+            assert_eq!(sale.order["attention"], "the order was refunded or credited in full, but units are left to ship");
+            assert_eq!(sale.order["actions"], json!(["acknowledge", "close"]), "{}", sale.order);
+            sale.assert_in(&[]).await;
+            let refunded = sale.order["refunded"].clone();
+            sale.act(action, body.clone()).await;
+            assert_eq!((&sale.order["status"], &sale.order["refunded"]), (&json!("cancelled"), &refunded));
+        }
+    }
+    let is_whole = |stock: &Value| stock["on_hand"] == 100 && stock["unshipped"] == 0;
+    shop.wait_until("/v1/inventory/chair", "all units are back", is_whole).await;
+
+    for mut sale in given_back(&shop).await {
+        sale.act("resolve", json!({"action": "acknowledge"})).await;
+        sale.act("fulfillments", units("table", 1)).await;
+        sale.assert_in(&[TO_SHIP]).await;
+    }
+    shop.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn free_units_are_to_ship_although_no_money_is_left() {
     let shop = furniture_shop(1).await;

@@ -42,7 +42,7 @@ async fn tabs_show_the_units_to_ship_and_the_unpaid_orders() {
     browser.fill("Customer or order number", "mug").await;
     browser.wait(&format!("frame.data.matched[0] === 'sku' && {SHOWN} === '{unpaid}'")).await;
     open_tab(&mut browser, "All", &[&refunded, &unpaid, &reduced]).await;
-    browser.read_in(&format!("[data-key={refunded}]"), "Confirmed Refunded Sandbox").await;
+    browser.read_in(&format!("[data-key={refunded}]"), "Needs attention Refunded Sandbox").await;
     browser.read_in(&format!("[data-key={reduced}]"), "Cancelled: 1 × mug").await;
     close(browser).await;
 }
@@ -91,6 +91,9 @@ async fn staff_are_warned_before_they_ship_an_order_that_is_refunded_in_full() {
     for (refund, is_warned) in [(2499, false), (2500, true)] {
         let id = place(node, json!({})).await;
         act(node, &id, "refunds", euros(refund)).await;
+        if is_warned {
+            act(node, &id, "resolve", json!({"action": "acknowledge"})).await;
+        }
         browser.visit(&format!("orders/{id}")).await;
         browser.press("Ship").await;
         browser.read_in("dialog", "2 items will be marked as shipped").await;

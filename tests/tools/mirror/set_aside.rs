@@ -93,7 +93,7 @@ async fn an_erasure_arrives_although_constraints_refuse_it() {
         "ALTER TABLE quorate.\"order\" ADD CHECK (data->>'customer_id' <> 'redacted');
          CREATE TABLE mine (id text REFERENCES quorate.document); INSERT INTO mine SELECT id FROM quorate.document",
     );
-    erase(node, &json!({"customer_id": "cus_1", "documents": [{"collection": "notes", "id": "referenced"}]})).await;
+    erase(node, &json!({"customer_id": "cus_1", "unshipped": true, "documents": [{"collection": "notes", "id": "referenced"}]})).await;
     once(&cluster, &postgres, &[]).await;
     assert!(!postgres.dump().contains("cus_1"));
     assert_eq!(postgres.sql("SELECT data FROM quorate.documents WHERE id = 'referenced'"), "null");
@@ -125,7 +125,7 @@ async fn the_steps_of_the_manual_clear_the_statistics_also_of_an_empty_table() {
     once(&cluster, &postgres, &["--events"]).await;
     postgres.sql("ANALYZE");
     let documents = ["a", "b"].map(|id| json!({"collection": "notes", "id": id}));
-    erase(node, &json!({"customer_id": "cus_1", "documents": documents})).await;
+    erase(node, &json!({"customer_id": "cus_1", "unshipped": true, "documents": documents})).await;
     once(&cluster, &postgres, &[]).await;
     let sampled = format!(
         "SELECT string_agg(DISTINCT tablename, ' ') FROM pg_stats AS s WHERE s::text ~ '{MARK}|cus_1' AND schemaname = 'quorate'"

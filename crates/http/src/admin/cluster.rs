@@ -3,6 +3,7 @@
 use super::{
     backup::Difference,
     hold::SeenHold,
+    inspector::{self, InspectedRejection},
     upkeep::{BackupOutcomes, MemberCertificate, certificate_warnings},
 };
 use crate::{
@@ -26,11 +27,11 @@ use axum::{
 use quorate_entity::{EntityKey, GroupId, NodeId, ShardId};
 use quorate_runtime::{
     Cluster,
-    cluster::{CutLink, EntityStatus, MemberStatus, NodeStatus, RemoveError, ShardStatus},
+    cluster::{Consistency, CutLink, EntityStatus, MemberStatus, NodeStatus, RemoveError, ShardStatus},
 };
 use quorate_telemetry::__private::program;
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use utoipa::ToSchema;
 
 pub fn routes() -> Routes {
@@ -266,6 +267,9 @@ pub struct Inspected {
     #[serde(flatten)]
     status: EntityStatus,
     state: Value,
+    /// The last tells that it has rejected, newest first. No value if there are none, and in a local read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rejected_tells: Option<Vec<InspectedRejection>>,
 }
 
 /// Read an entity of any registered type, with its state as JSON.
@@ -291,10 +295,20 @@ pub async fn entity(
     params.finish()?;
     let id = entity_id(&entity_type, id)?;
     let (status, state) = api.cluster.inspect(&entity_type, &id, consistency).await?;
-    if status.version == 0 {
-        return Err(Problem::not_found(&entity_type, &id));
+    let rejected_tells = match consistency {
+        Consistency::Linearizable => inspector::rejected_tells(&api.cluster, &entity_type, &id).await,
+        Consistency::Local => None,
+    };
+    if status.version > 0 {
+        return Ok(Json(Inspected { status, state, rejected_tells }));
     }
-    Ok(Json(Inspected { status, state }))
+    // A rejected tell may be the reason why the entity is missing.
+    let mut missing = Problem::not_found(&entity_type, &id);
+    if let Some(tells) = rejected_tells {
+        missing.detail.push_str("; it has rejected tells, which `--pending` and the route `pending` show");
+        missing = missing.with("rejected_tells", json!(tells));
+    }
+    Err(missing)
 }
 
 /// Stop an entity: it accepts no commands until it is resumed.

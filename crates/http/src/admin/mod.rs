@@ -8,6 +8,7 @@ pub mod events;
 mod faults;
 mod growth;
 mod hold;
+mod inspector;
 mod jobs;
 pub mod probes;
 mod readiness;
@@ -22,6 +23,7 @@ use crate::routes::Routes;
 /// The routes below `/admin/v1/`.
 pub fn routes() -> Routes {
     cluster::routes()
+        .and(inspector::routes())
         .and(backup::routes())
         .and(hold::routes())
         .and(growth::routes())

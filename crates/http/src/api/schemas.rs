@@ -65,6 +65,8 @@ pub struct ProblemResponse {
     successors: Option<Value>,
     /// With `overloaded` from the list of orders: the value of `starting_after` with which the search continues.
     starting_after: Option<String>,
+    /// With `not-found` for an entity without events: the last tells that it has rejected.
+    rejected_tells: Option<Value>,
     /// From a probe with `verbose`: the result of each check.
     checks: Option<Value>,
 }

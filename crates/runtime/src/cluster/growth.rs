@@ -246,10 +246,13 @@ impl Cluster {
 
     /// Returns the catalog after it has decided on a command.
     async fn change_catalog(&self, command: Command) -> Result<View, Unavailable> {
+        let unknown = Unavailable::OutcomeUnknown { shard: GroupId::CATALOG.shard() };
         match self.node().ask_catalog(&command).await {
-            Ok(CommandReply::Done { .. } | CommandReply::Rejected(_)) => Ok(self.catalog().await?.1),
+            // The error of the read would say that nothing has happened.
+            Ok(CommandReply::Done { .. }) => self.catalog().await.map(|(_, view)| view).map_err(|_| unknown),
+            Ok(CommandReply::Rejected(_)) => Ok(self.catalog().await?.1),
             Ok(CommandReply::Unavailable(why)) => Err(why),
-            _ => Err(Unavailable::OutcomeUnknown { shard: GroupId::CATALOG.shard() }),
+            _ => Err(unknown),
         }
     }
 }

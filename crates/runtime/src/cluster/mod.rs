@@ -14,6 +14,8 @@ mod growth;
 mod handle;
 mod hold;
 mod inspection;
+#[doc(hidden)]
+pub mod inspector;
 mod leaving;
 pub(crate) mod lists;
 pub(crate) mod own_runtime;

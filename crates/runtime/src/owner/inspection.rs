@@ -8,6 +8,7 @@ use super::{
     hold::{HoldAnswer, HoldAsk},
     host::ShardHost,
     hosted::{ActorAsk, Awaited, HostedAnswer, HostedAsk},
+    inspector::{self, InspectorAnswer, InspectorAsk},
     jobs,
     moving::{MoveAnswer, MoveAsk, Resources},
     services::NoReply,
@@ -208,6 +209,8 @@ pub enum Ask {
     },
     /// Another question about hosted actors.
     Hosted(HostedAsk),
+    /// A question of the inspector.
+    Inspector(InspectorAsk),
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -244,6 +247,7 @@ pub enum Answer {
     /// No node sends this. It keeps the numbers of the later variants.
     Unused,
     Hosted(HostedAnswer),
+    Inspector(InspectorAnswer),
 }
 
 /// Handles a request as the owner.
@@ -266,6 +270,7 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
             change(session, &key.clone(), idempotency, |answer| Ok(Some(Item::SetStopped { key, stopped, answer })))
                 .await
         }
+        Ask::Inspector(ask) => inspector::answer(session, ask).map(Answer::Inspector),
         Ask::TellsDoneBelow => Ok(Answer::TellsDoneBelow(machine.look(|state| state.first_waiting_tell()))),
         Ask::Unused => Ok(Answer::Unavailable(Unavailable::Invalid { detail: "an unknown request".into() })),
         // The host handles these.

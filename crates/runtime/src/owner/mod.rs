@@ -23,6 +23,7 @@ pub mod hold;
 pub mod host;
 pub mod hosted;
 pub mod inspection;
+pub mod inspector;
 pub mod jobs;
 mod large_commands;
 mod lists;

@@ -9,15 +9,19 @@ mod entities;
 pub mod feed;
 mod history;
 pub mod hold;
+mod inspector;
 mod items;
 mod outbox;
 mod received;
+mod rejected_tells;
 mod stopped;
 mod timers;
 
 pub use answers::Answers;
 pub use entities::{Entity, EntityRecord, EventRecord, Rebuild, changed_at_ms, without_state};
+pub use inspector::ListedId;
 pub use outbox::{Delivery, Outgoing, QueuedTask};
+pub use rejected_tells::RejectedTell;
 pub use timers::Timer;
 
 use super::{
@@ -36,6 +40,7 @@ use outbox::OutboxIndex;
 use quorate_entity::{EntityKey, GroupId, Versioned, codec};
 use quorate_storage::{Error, Storage};
 use received::ReceivedTells;
+use rejected_tells::RejectedTells;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -87,8 +92,11 @@ pub struct AppliedState {
     outbox_index: OutboxIndex,
     /// Numbers of the dead letters.
     pub letters: BTreeSet<u64>,
+    /// Those of `letters` that are in [`dead_letters::Pool::Tasks`].
+    task_letters: BTreeSet<u64>,
     pub(crate) timers: Timers,
     pub(crate) received: ReceivedTells,
+    pub(crate) rejected_tells: RejectedTells,
 
     /// Versions of the stored list rows. Written with a checkpoint if they changed.
     pub lists: lists::Versions,
@@ -124,6 +132,7 @@ impl AppliedState {
             outbox: BTreeMap::new(),
             outbox_index: OutboxIndex::default(),
             letters: BTreeSet::new(),
+            task_letters: BTreeSet::new(),
             stopped: BTreeSet::new(),
             timers: Timers::default(),
             answers: Answers::default(),
@@ -143,6 +152,7 @@ impl AppliedState {
             entities: HashMap::default(),
             rebuilds: entities::PendingRebuilds::default(),
             received: ReceivedTells::default(),
+            rejected_tells: RejectedTells::default(),
         };
         state.load_restores()?;
         state.load_moving()?;
@@ -158,10 +168,12 @@ impl AppliedState {
     pub fn load(&mut self) -> Result<(), Error> {
         self.received.write(&mut self.overlay);
         self.letters.clear();
+        self.task_letters.clear();
         self.load_outbox()?;
         self.load_letters()?;
         self.load_stopped()?;
         self.received = ReceivedTells::load(&self.overlay)?;
+        self.rejected_tells = RejectedTells::load(&self.overlay)?;
         self.answers = Answers::load(&self.overlay)?;
         self.timers = Timers::load(&self.overlay)?;
         Ok(())

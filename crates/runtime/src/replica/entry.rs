@@ -124,6 +124,11 @@ pub enum Item {
         cluster: quorate_entity::ClusterId,
         head: ShardHead,
     },
+    /// The empty change that settles a rejected tell, and the record for operators. It needs the feature `Inspector`.
+    RejectedTell {
+        change: Change,
+        tell: super::applied::RejectedTell,
+    },
 }
 
 impl Item {
@@ -143,6 +148,7 @@ impl Item {
     /// True for a change that only settles its cause.
     pub fn is_empty(&self) -> bool {
         matches!(self, Self::Change(change) if change.events.is_empty() && change.effects.is_empty())
+            || matches!(self, Self::RejectedTell { .. })
     }
 }
 

@@ -5,7 +5,7 @@ use crate::{
     admission,
     catalog::Layout,
     clock::deadline_after,
-    owner::{Answer, Ask, ShardRequest, comparison::ReplicaStatus, moving::Resources},
+    owner::{Answer, Ask, ShardRequest, comparison::ReplicaStatus, hosted::HostedAsk, moving::Resources},
     replica::{StateHash, registry::app_code::hand_off},
     replication::Service,
     request::Unavailable,
@@ -59,6 +59,7 @@ impl Router {
                     | Ask::BeginRestore { .. }
                     | Ask::RestoreChunks { .. }
                     | Ask::Service { .. }
+                    | Ask::Hosted(HostedAsk::Restart { .. })
             );
             let may_repeat = !matches!(&request.ask, Ask::Resolve { idempotency: None, .. });
             // The time limits of a move bound its pause.

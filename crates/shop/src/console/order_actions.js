@@ -57,7 +57,11 @@ const REFUND = {
   fields: ({ currency, refundable, total }, form) =>
     [amountField(`Amount in ${currency}`, form, `${money(refundable)} of ${money(total)} can still be refunded.`), reasonField()],
   bodyOf: ({ refundable }, form) => ({ amount: chosenAmount(form, refundable, "can be refunded"), reason: optional(form, "reason") }),
-  describe: (order, { amount }) => `${moneyText(order, { ...order, would_refund: amount })} The customer keeps the items.`,
+  describe: (order, { amount }) => {
+    const isHeld = hasUnshipped(order) && amount.amount === order.refundable.amount && !order.amount_due?.amount;
+    const items = isHeld ? "The order then needs attention, because items are left to ship. To put them back into stock, cancel the order instead." : "The customer keeps the items.";
+    return `${moneyText(order, { ...order, would_refund: amount })} ${items}`;
+  },
   confirmWith: (_, { amount }) => `Refund ${money(amount)}`,
 };
 

@@ -69,6 +69,7 @@ const STEPS = {
   reversal_failed: ["A refund failed after it was paid", "bad"],
   dispute_changed: ["The order is held", "bad"],
   dispute_lost: ["The dispute is lost: the bank has taken the money back", "bad"],
+  refund_acknowledged: ["To be shipped in spite of the refund", "warn"],
   dispute_closed: ["Closed after the lost dispute"],
   reversal_skipped: ["No further refund, because the dispute is lost"],
   refunded_at_gateway: ["Refunded at the payment gateway", "warn"],

@@ -22,7 +22,7 @@ addPage({
   head: ({ endpoint }) => (endpoint === undefined
     ? { actions: button("Add endpoint", askForEndpoint, { style: "main" }) }
     : { above: h("a", { href: link(["webhooks"]) }, "Webhooks"), title: endpoint.url, beside: endpointBadge(endpoint), actions: endpointActions(endpoint),
-      below: [endpoint.description && `${endpoint.description} · `, "Events: ", eventsOf(endpoint), " · ", h("span", { class: "code" }, endpoint.id)] }),
+      below: [endpoint.disabled_reason && `${whyDisabled(endpoint)} · `, endpoint.description && `${endpoint.description} · `, "Events: ", eventsOf(endpoint), " · ", h("span", { class: "code" }, endpoint.id)] }),
   show: (data, _, query) => [data.work.has_more && partNotice("jobs and dead letters"), data.endpoint === undefined ? showEndpoints(data) : showLog(data, query)],
 });
 
@@ -39,7 +39,13 @@ const isDelivery = (work) => work.entity.entity_type === DELIVERY;
 const endpointOf = (work) => work.entity.id.split(":")[0];
 const errorOf = (work) => work.error ?? work.last_error;
 const eventsOf = (endpoint) => endpoint.enabled_events.map((type) => (type === "*" ? "all" : type)).join(", ");
-const endpointBadge = ({ status, suspended }) => (suspended ? badge("Suspended", "warn") : badge(words(status), status === "enabled" ? "good" : ""));
+const whyDisabled = (endpoint) => `Disabled, because ${endpoint.disabled_reason}`;
+
+function endpointBadge({ status, suspended, disabled_reason }) {
+  if (suspended) return badge("Suspended", "warn");
+  if (disabled_reason) return badge(words(status), "bad");
+  return badge(words(status), status === "enabled" ? "good" : "");
+}
 
 function showEndpoints({ endpoints, work }) {
   if (endpoints.length === 0) return empty("No endpoints yet.", "An endpoint is an address that receives a signed request for every event.");
@@ -158,6 +164,9 @@ addConcern({
     const [endpoints, work] = await Promise.all([call("GET /v1/webhook_endpoints"), unfinished()]);
     return endpoints.data.flatMap((endpoint) => {
       if (endpoint.suspended) return [{ key: endpoint.id, what: endpoint.url, why: "A restore has suspended it, and its events wait.", since: null, actions: resumeButton(endpoint) }];
+      if (endpoint.disabled_reason) {
+        return [{ key: endpoint.id, what: endpoint.url, why: `${whyDisabled(endpoint)}.`, since: endpoint.updated_at, actions: openLink("webhooks", endpoint.id) }];
+      }
       const failing = work.data.filter((one) => endpointOf(one) === endpoint.id);
       return failing.length === 0 ? [] : [{
         key: endpoint.id, what: [endpoint.url, h("small", {}, count(failing.length, "failing delivery", "failing deliveries"))], why: errorOf(failing[0]),

@@ -1,8 +1,12 @@
 //! The reasons why an order needs attention.
 
+use super::OrderState;
+
 const LOST: &str = "the dispute is lost, and the bank has taken the money back; cancel the order to close it";
 /// Stored orders have this very text.
 pub(crate) const REFUNDED: &str = "the payment was refunded in full at the gateway, but units are left to ship";
+/// Clients see this text instead if the order has given the money back itself.
+const GIVEN_BACK: &str = "the order was refunded or credited in full, but units are left to ship";
 
 /// The latest reason why an order needs attention.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,17 +30,25 @@ pub(crate) enum Cause {
     Other,
 }
 
-/// An event at the gateway that stops the shipments of an order.
+/// An event that stops the shipments of an order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Hold {
     /// A dispute is open. The payment has described it in this text.
     Dispute(String),
-    /// The payment was refunded in full at the gateway.
+    /// All money is refunded or credited.
     Refunded,
     /// A dispute is lost.
     Lost,
     /// A dispute is lost, and staff have closed the order.
     Closed,
+}
+
+impl OrderState {
+    /// The reason for the attention as clients see it.
+    pub(super) fn attention_text(&self) -> Option<&str> {
+        let text = self.attention.as_ref()?.text.as_str();
+        Some(if text == REFUNDED && !self.has_outside_refund() { GIVEN_BACK } else { text })
+    }
 }
 
 impl Hold {

@@ -25,6 +25,9 @@ pub(crate) struct Books {
     /// Oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub credits: Vec<Credit>,
+    /// True if staff want the remaining units shipped, although all money is refunded or credited.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_refund_acknowledged: bool,
 }
 
 static EMPTY: Books = Books {
@@ -41,6 +44,7 @@ static EMPTY: Books = Books {
     withheld: 0,
     charged_back: None,
     credits: Vec::new(),
+    is_refund_acknowledged: false,
 };
 
 impl OrderState {

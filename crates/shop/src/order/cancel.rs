@@ -34,10 +34,14 @@ impl Saga<'_> {
         let Cancellation { items, reason, restock, on_attention, refund } = cancellation;
         let before = self.state.goods_status();
         let from = self.state.status;
+        // A client that has refunded an order through the shop may go on to cancel it.
+        let is_only_refunded =
+            self.state.is_held_as_refunded() && !self.state.has_outside_refund() && self.state.stuck_refunds() == 0;
         match (on_attention, from) {
             (OnAttention::Cancel, _) | (_, Status::PartiallyFulfilled) => {
                 self.cancel_items(items, reason, restock, refund)?;
             }
+            (OnAttention::Refuse, Status::NeedsAttention) if is_only_refunded => self.close(reason)?,
             (OnAttention::Refuse, Status::NeedsAttention) => {
                 return Err(Rejection::IllegalTransition { action: Action::Cancel, from, allowed: self.state.next() });
             }

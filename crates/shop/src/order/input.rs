@@ -30,6 +30,7 @@ pub(crate) enum Request {
     UndoPayment { payment_id: String },
     Credit { amount: Money, reason: Option<String> },
     Resolve(Resolution),
+    Acknowledge,
 }
 
 pub(crate) struct Cancellation {

@@ -80,14 +80,15 @@ impl OrderState {
         self.account().due + self.refundable() > 0
     }
 
-    fn has_only_free_units(&self) -> bool {
+    pub(super) fn has_only_free_units(&self) -> bool {
         let left = self.reservations.iter().zip(self.left_to_fulfill());
         let left: Vec<_> = left.map(|(leg, quantity)| Leg { sku: leg.sku.clone(), quantity }).collect();
         self.value_of(&left, ReturnKind::Cancellation, false).is_ok_and(|(_, value)| value == 0)
     }
 
     /// A refund at the gateway that takes the last money holds the order. If it is not held, staff have released it.
-    fn is_refund_acknowledged(&self) -> bool {
-        self.shipping.returns.iter().rfind(|back| back.amount > 0).is_some_and(|back| back.is_outside())
+    /// Releases up to 0.1.5 did not hold an order for its own refunds, so those need a record.
+    pub(super) fn is_refund_acknowledged(&self) -> bool {
+        self.books().is_refund_acknowledged || self.shipping.returns.iter().rfind(|back| back.amount > 0).is_some_and(|back| back.is_outside())
     }
 }

@@ -229,6 +229,9 @@ pub enum Command {
         /// The positions of the waiting SKUs among the order's reservations, in ascending order.
         legs: Vec<u16>,
     },
+    /// Like `Resolve` with `Acknowledge`, and the order records an acknowledged refund. It needs the feature
+    /// `AcknowledgedRefunds`.
+    Acknowledge,
 }
 
 /// The choices of a return.
@@ -579,6 +582,8 @@ pub enum Fact {
         /// The SKUs that wait, sorted.
         skus: Vec<String>,
     },
+    /// Staff want the remaining units shipped, although the order has refunded or credited all its money.
+    RefundAcknowledged,
 }
 
 /// The amount that a customer gets back.

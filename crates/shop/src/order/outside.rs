@@ -63,11 +63,18 @@ impl OrderState {
         !is_unpaid && (self.ending.is_some() || self.stock == StockTrack::Committed)
     }
 
-    /// True if a refund at the gateway has left no money for the units that are still to ship.
+    /// True if refunds or credits have left no money for the units that are still to ship.
     pub(super) fn is_refunded_before_shipping(&self) -> bool {
+        let has_no_money = if self.has_outside_refund() {
+            self.shipping.refunds() >= self.total()
+        } else {
+            self.shipping.refunded() >= self.paid() && self.due() == 0 && !self.has_only_free_units()
+        };
+        has_no_money && matches!(self.goods_status(), Status::Confirmed | Status::PartiallyFulfilled)
+    }
+
+    pub(super) fn has_outside_refund(&self) -> bool {
         self.shipping.returns.iter().any(|back| back.is_outside() && back.amount > 0)
-            && self.shipping.refunds() >= self.total()
-            && matches!(self.goods_status(), Status::Confirmed | Status::PartiallyFulfilled)
     }
 
     /// True if staff have refunded exactly this value at the gateway, and no earlier return or cancellation explains that.
@@ -151,17 +158,15 @@ impl Saga<'_> {
         }
     }
 
-    /// Holds the order if `action` refunds the last money that a refund at the gateway has left for its unshipped units.
-    pub(super) fn guard_last_money(
-        &mut self,
-        action: impl FnOnce(&mut Self) -> Result<(), Rejection>,
-    ) -> Result<(), Rejection> {
+    /// Holds the order if `action` gives back the last money for its unshipped units, and releases it if money returns.
+    pub(super) fn guard_last_money<T>(&mut self, action: impl FnOnce(&mut Self) -> T) -> T {
         let had_money = !self.state.is_refunded_before_shipping();
-        action(self)?;
+        let result = action(self);
         if had_money {
             self.hold_if_refunded();
         }
-        Ok(())
+        self.release_needless_hold();
+        result
     }
 
     /// Ends that hold if the refund has failed, or if nothing is left to ship.

@@ -35,8 +35,8 @@ impl Personal for Order {
         state.redacted_at_ms
     }
 
-    fn obstacle(state: &OrderState) -> Option<&'static str> {
-        state.obstacle()
+    fn obstacle(state: &OrderState, unshipped: bool) -> Option<&'static str> {
+        state.obstacle().or_else(|| (!unshipped && state.is_to_ship()).then_some("the order has units left to ship"))
     }
 
     fn redact_event(event: &mut Event) {
@@ -85,7 +85,7 @@ impl Saga<'_> {
 }
 
 impl OrderState {
-    /// The reason why the order still needs its personal data.
+    /// The reason why the order refuses to lose its personal data. Only the caller knows if it must wait for shipments.
     fn obstacle(&self) -> Option<&'static str> {
         match self.status {
             Status::Backordered => Some("the order waits for stock"),
@@ -202,6 +202,7 @@ impl Fact {
             | Self::RefundChosen { .. }
             | Self::StockWrittenOff
             | Self::ShippingEnded
+            | Self::RefundAcknowledged
             | Self::FulfillmentUndone { .. }
             | Self::ChargedBack { .. }
             | Self::PaymentUndone { .. }

@@ -93,6 +93,14 @@ impl Saga<'_> {
         Ok(())
     }
 
+    /// Like [`Resolution::Acknowledge`], and puts an order that has given all its money back on the list to ship.
+    pub(super) fn acknowledge(&mut self) -> Result<(), Rejection> {
+        if self.state.is_held_as_refunded() && !self.state.is_refund_acknowledged() {
+            self.emit(Fact::RefundAcknowledged);
+        }
+        self.resolve(Resolution::Acknowledge)
+    }
+
     /// The payment must know of the money, because a later cancellation refunds all that the payment has left.
     fn record_repayment(&mut self) -> Result<(), Rejection> {
         let refund = self.money(self.state.account().owed)?;

@@ -43,6 +43,7 @@ use quorate_http::{
     resource::{self, Get, add_location},
     routes, sse,
 };
+use quorate_runtime::__private::Feature;
 use serde_json::json;
 
 const ROUTE: &str = "/v1/orders";
@@ -135,7 +136,12 @@ pub(crate) async fn resolve(
     dry_run: DryRun,
     order: Change<ResolveOrder>,
 ) -> Result<Response, Problem> {
-    change_or_preview(id, dry_run, order, ResolveOrder::validate).await
+    let can_record = order.api.cluster.supports(Feature::AcknowledgedRefunds);
+    let command = move |body: ResolveOrder| match body.validate()? {
+        Command::Resolve(Resolution::Acknowledge) if can_record => Ok(Command::Acknowledge),
+        command => Ok(command),
+    };
+    change_or_preview(id, dry_run, order, command).await
 }
 
 /// Refund money without a return: a part of what was paid, or all of it.
@@ -245,7 +251,7 @@ pub(super) async fn change_or_preview<T>(
     id: String,
     DryRun { dry_run }: DryRun,
     request: Change<T>,
-    command: fn(T) -> Result<Command, Vec<FieldError>>,
+    command: impl FnOnce(T) -> Result<Command, Vec<FieldError>>,
 ) -> Result<Response, Problem> {
     if !dry_run {
         return change(id, request, command).await;

@@ -83,11 +83,12 @@ impl Saga<'_> {
             Request::Return { items, reason, terms, refund } => {
                 self.guard_last_money(|saga| saga.take_back(items, reason, terms, refund))
             }
-            Request::Refund { amount, reason } => self.refund(amount, reason),
+            Request::Refund { amount, reason } => self.guard_last_money(|saga| saga.refund(amount, reason)),
             Request::RecordPayment { amount, reference } => self.record_payment(amount, reference),
-            Request::UndoPayment { payment_id } => self.undo_payment(payment_id),
-            Request::Credit { amount, reason } => self.credit(amount, reason),
-            Request::Resolve(action) => self.resolve(action),
+            Request::UndoPayment { payment_id } => self.guard_last_money(|saga| saga.undo_payment(payment_id)),
+            Request::Credit { amount, reason } => self.guard_last_money(|saga| saga.credit(amount, reason)),
+            Request::Resolve(action) => self.guard_last_money(|saga| saga.resolve(action)),
+            Request::Acknowledge => self.acknowledge(),
         }
     }
 
@@ -106,8 +107,8 @@ impl Saga<'_> {
             Notice::PaymentProcessing => self.payment_processing(),
             Notice::ConfirmationDue => self.confirmation_due(),
             Notice::ReservationDue => self.reservation_due(),
-            Notice::RefundSettled { refund_id, outcome } => self.refund_settled(&refund_id, outcome),
-            Notice::RefundFailedLate { refund_id, reason } => self.refund_failed_late(refund_id, reason),
+            Notice::RefundSettled { refund_id, outcome } => self.guard_last_money(|saga| saga.refund_settled(&refund_id, outcome)),
+            Notice::RefundFailedLate { refund_id, reason } => self.guard_last_money(|saga| saga.refund_failed_late(refund_id, reason)),
             Notice::RefundChanged { change, refunded } => self.refund_changed(change, refunded),
             Notice::DisputeChanged { attention } => self.dispute_changed(attention),
             Notice::DisputeLost { amount, refunded } => self.dispute_lost(amount, refunded),

@@ -323,6 +323,7 @@ impl OrderState {
                 self.add_credit(Credit { amount: *amount, reason: reason.clone(), at_ms: event.at_ms });
             }
             Fact::PaymentUndone { payment_id, credited, .. } => self.undo_receipt(payment_id, credited.amount()),
+            Fact::RefundAcknowledged => self.books_mut().is_refund_acknowledged = true,
             // Only the history and the webhooks need them.
             Fact::RefundedOutside { .. } | Fact::ShippingEnded => {}
             Fact::TrackingCorrected { fulfillment_id, tracking } => {

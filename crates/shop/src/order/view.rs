@@ -315,7 +315,7 @@ impl OrderView {
             gateway_customer: payer.and_then(|payer| payer.gateway_customer.clone()),
             return_url: payer.and_then(|payer| payer.return_url.clone()),
             reason: state.reason(),
-            attention: state.attention.as_ref().map(|attention| attention.text.clone()),
+            attention: state.attention_text().map(str::to_owned),
             redacted_at: state.redacted_at_ms.map(rfc3339),
             version,
             created_at: rfc3339(details.created_at_ms),

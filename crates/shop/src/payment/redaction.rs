@@ -23,7 +23,7 @@ impl Personal for Payment {
         state.tail.redacted_at_ms
     }
 
-    fn obstacle(state: &State) -> Option<&'static str> {
+    fn obstacle(state: &State, _: bool) -> Option<&'static str> {
         if state.all_awaited().next().is_some() {
             Some("the payment waits for the gateway or the customer")
         } else {
@@ -47,7 +47,7 @@ pub(super) fn redact(state: &State, timeline: Timeline, context: &Context<'_>) -
     if state.tail.redacted_at_ms.is_some() {
         return Decision::reply(Reply::Ack);
     }
-    if let Some(obstacle) = Payment::obstacle(state) {
+    if let Some(obstacle) = Payment::obstacle(state, false) {
         return Decision::reject(Rejection::Invalid { detail: obstacle.to_owned() });
     }
     let mut state = Box::new(state.clone());
@@ -67,7 +67,7 @@ impl State {
     /// False while the gateway or a bank has something to decide.
     pub(crate) fn may_be_deleted(&self) -> bool {
         let is_disputed = self.dispute().is_some_and(|dispute| dispute.status == DisputeStatus::Open);
-        Payment::obstacle(self).is_none() && !is_disputed
+        Payment::obstacle(self, false).is_none() && !is_disputed
     }
 
     fn redact(&mut self, now_ms: u64) {

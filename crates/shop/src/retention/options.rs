@@ -27,13 +27,15 @@ pub struct Retention {
     /// stay.
     #[serde(with = "humantime_serde")]
     pub delete_after: Option<Duration>,
+    /// Also redact and delete orders with units left to ship. Set it if you do not record shipments.
+    pub unshipped: bool,
     /// When the history of a SKU's stock has this many events, a snapshot replaces it. The minimum is 10.
     pub stock_snapshot_every: u64,
 }
 
 impl Default for Retention {
     fn default() -> Self {
-        Self { redact_after: None, delete_after: None, stock_snapshot_every: 10_000 }
+        Self { redact_after: None, delete_after: None, unshipped: false, stock_snapshot_every: 10_000 }
     }
 }
 

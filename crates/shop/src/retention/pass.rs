@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     Order, Payment, Reservation,
-    erasure::{self, Personal},
+    erasure::{self, Personal, Redaction},
     order::{self, lists::ALL, payment_id},
     payment, reservation,
     stock::archive::{self, ArchivedChange},
@@ -44,6 +44,8 @@ pub struct Walks {
 pub struct Pass {
     pub shard: OwnedShard,
     pub cluster: Cluster,
+    /// True if it does not wait for goods that are still to ship.
+    pub unshipped: bool,
 }
 
 impl Pass {
@@ -119,11 +121,12 @@ impl Pass {
 
     async fn redact<E: Personal>(&self, id: &str) -> Result<bool, Problem> {
         // Entities that are redacted need no request.
-        match self.shard.look::<E, _>(id, |state| (E::redacted_at_ms(state), E::obstacle(state)))? {
+        match self.shard.look::<E, _>(id, |state| (E::redacted_at_ms(state), E::obstacle(state, self.unshipped)))? {
             None | Some((Some(_), _)) => Ok(true),
             Some((None, Some(_))) => Ok(false),
             Some((None, None)) => {
-                let outcome = Box::pin(erasure::redact::<E>(&self.cluster, id, false)).await?;
+                let options = Redaction { is_dry_run: false, unshipped: self.unshipped };
+                let outcome = Box::pin(erasure::redact::<E>(&self.cluster, id, options)).await?;
                 Ok(!matches!(outcome, Outcome::Waiting(_)))
             }
         }
@@ -131,7 +134,7 @@ impl Pass {
 
     async fn delete_order(&self, id: &str) -> Result<bool, Problem> {
         let payment = payment_id(id);
-        let is_busy = self.shard.look::<Order, _>(id, |state| Order::obstacle(state).is_some())? == Some(true)
+        let is_busy = self.shard.look::<Order, _>(id, |state| Order::obstacle(state, self.unshipped).is_some())? == Some(true)
             || self.shard.look::<Payment, _>(&payment, payment::State::may_be_deleted)? == Some(false);
         if is_busy || self.deliveries::<Payment>(&payment).await?.is_none() {
             return Ok(false);

@@ -65,6 +65,7 @@ impl From<Command> for Input {
             Command::RecordPayment { amount, reference } => Self::Request(Request::RecordPayment { amount, reference }),
             Command::UndoPayment { payment_id } => Self::Request(Request::UndoPayment { payment_id }),
             Command::Credit { amount, reason } => Self::Request(Request::Credit { amount, reason }),
+            Command::Acknowledge => Self::Request(Request::Acknowledge),
             Command::Resolve(action) => Self::Request(Request::Resolve(action)),
             Command::Redact(timeline) => Self::Redact(timeline),
             Command::Delete => Self::Delete,

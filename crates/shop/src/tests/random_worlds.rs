@@ -4,6 +4,7 @@
 
 use super::{gateway::Mood, new_order, sagas, world::World};
 use crate::{
+    gateway::messages::{GatewayRequest, Operation},
     order::{self, NewOrder, Order, Status, terms::Terms},
     reservation::{self, NewReservation, Reservation},
     stock::{self, Leg, Setting, Supply, Units},
@@ -201,8 +202,18 @@ fn deliver(world: &mut World, dice: &mut Dice, bad_day: bool) {
     if under_way == 0 {
         return world.advance(dice.roll(20));
     }
-    let mood = if bad_day && dice.roll(3) > 0 { Mood::Away } else { dice.mood() };
-    world.deliver(dice.roll(under_way) as usize, mood);
+    let at = dice.roll(under_way) as usize;
+    let request = world.kit.messages()[at].task().map(|task| GatewayRequest::decode(&task.payload).expect("decodes"));
+    let is_void = request.is_some_and(|request| request.operation == Operation::Void);
+    let mood = if bad_day && dice.roll(3) > 0 {
+        Mood::Away
+    } else if is_void && dice.roll(3) == 0 {
+        // Voids are too rare to meet this mood often enough by chance.
+        Mood::Decline("authorization_expired")
+    } else {
+        dice.mood()
+    };
+    world.deliver(at, mood);
     world.advance(dice.roll(3));
 }
 

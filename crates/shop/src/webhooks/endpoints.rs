@@ -24,9 +24,19 @@ pub struct Endpoints;
 pub struct State {
     /// In the order of their creation.
     pub endpoints: Vec<Endpoint>,
-    /// The ids of the endpoints whose requests fall under the rule on addresses. Must stay the last field.
+    /// Must stay the last field.
     #[serde(default)]
-    pub guarded: Tail<BTreeSet<String>>,
+    pub flags: Tail<Flags>,
+}
+
+/// The properties of endpoints that format 6 lacks. Each set has ids.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Flags {
+    /// The endpoints whose requests fall under the rule on addresses.
+    pub guarded: BTreeSet<String>,
+    /// The endpoints that are disabled because they have answered 410.
+    pub gone: BTreeSet<String>,
 }
 
 /// An endpoint outside the cluster that receives events.
@@ -140,6 +150,8 @@ pub enum What {
     },
     /// Like `Update`, and the endpoint is guarded from now on. It needs the same feature.
     UpdateGuarded(Changes),
+    /// Disable the endpoint, because it has answered 410. It needs the feature `GoneEndpoints`.
+    DisableAsGone,
 }
 
 /// A change to one endpoint.
@@ -161,6 +173,11 @@ pub enum Event {
     },
     /// The requests to an endpoint fall under the rule on addresses from now on.
     Guarded {
+        /// The id of the endpoint.
+        id: String,
+    },
+    /// The update before this event has disabled an endpoint because it answered 410.
+    Gone {
         /// The id of the endpoint.
         id: String,
     },
@@ -206,6 +223,7 @@ impl Entity for Endpoints {
     const TYPE: &'static str = "webhook_endpoints";
     const CODEC: Codec = Codec::Bincode;
     const SKIPS_UNDONE_VERSIONS: bool = true;
+    const IS_INTERNAL: bool = true;
 
     type State = State;
     type Command = Command;
@@ -222,7 +240,8 @@ impl Entity for Endpoints {
         }
         let now_ms = context.now_ms;
         let guards =
-            matches!(what, What::CreateGuarded { .. } | What::UpdateGuarded(_)) && !state.guarded.contains(&id);
+            matches!(what, What::CreateGuarded { .. } | What::UpdateGuarded(_)) && !state.flags.guarded.contains(&id);
+        let is_gone = what == What::DisableAsGone;
         let decided = match (what, known) {
             (What::Create { settings, secret } | What::CreateGuarded { settings, secret }, None) => {
                 state.create(id, settings, secret, now_ms)
@@ -231,6 +250,9 @@ impl Entity for Endpoints {
             (What::Create { .. } | What::CreateGuarded { .. }, Some(_)) => Err(Rejection::VersionMismatch { actual }),
             (_, None) => Err(Rejection::NotFound),
             (What::Update(changes) | What::UpdateGuarded(changes), Some(known)) => Ok(known.update(changes, now_ms)),
+            (What::DisableAsGone, Some(known)) => {
+                Ok(known.update(Changes { enabled: Some(false), ..Changes::default() }, now_ms))
+            }
             (What::RotateSecret { secret, grace_ms }, Some(known)) => known.rotate(secret, grace_ms, now_ms),
             (What::Delete, Some(_)) => {
                 return Decision::accept(vec![Event::Deleted { id, at_ms: now_ms }], Reply::Deleted);
@@ -253,7 +275,8 @@ impl Entity for Endpoints {
                     endpoint.version = changed.version;
                 }
                 let guarded = guards.then(|| Event::Guarded { id: endpoint.id.clone() });
-                Decision::accept(event.into_iter().chain(guarded).collect(), Reply::Endpoint(Box::new(endpoint)))
+                let gone = (is_gone && event.is_some()).then(|| Event::Gone { id: endpoint.id.clone() });
+                Decision::accept(event.into_iter().chain(guarded).chain(gone).collect(), Reply::Endpoint(Box::new(endpoint)))
             }
         }
     }
@@ -265,13 +288,20 @@ impl Entity for Endpoints {
                 if let Some(known) = state.endpoints.iter_mut().find(|known| known.id == endpoint.id) {
                     *known = (**endpoint).clone();
                 }
+                if endpoint.enabled {
+                    state.flags.gone.remove(&endpoint.id);
+                }
             }
             Event::Deleted { id, .. } => {
                 state.endpoints.retain(|known| known.id != *id);
-                state.guarded.remove(id);
+                state.flags.guarded.remove(id);
+                state.flags.gone.remove(id);
             }
             Event::Guarded { id } => {
-                state.guarded.insert(id.clone());
+                state.flags.guarded.insert(id.clone());
+            }
+            Event::Gone { id } => {
+                state.flags.gone.insert(id.clone());
             }
         }
     }

@@ -16,6 +16,8 @@ const CARRIED_TIME: Duration = Duration::from_secs(60);
 
 pub struct Refusal {
     pub why: String,
+    /// True if the endpoint has answered 410, and so wants no more events.
+    pub is_gone: bool,
     /// 0 if the endpoint has asked for no pause.
     pause_s: u32,
 }
@@ -28,14 +30,15 @@ pub struct Carried(Mutex<BTreeMap<(String, String), (Refusal, Instant)>>);
 
 impl Refusal {
     pub fn without_answer(why: String) -> Self {
-        Self { why, pause_s: 0 }
+        Self { why, is_gone: false, pause_s: 0 }
     }
 
     pub fn of_answer(status: StatusCode, headers: &HeaderMap, now_ms: u64) -> Self {
         let hint = if status.is_redirection() { "; redirects are not followed" } else { "" };
         let asked_s = headers.get(RETRY_AFTER).and_then(|value| retry_after_s(value.to_str().ok()?, now_ms));
         let pause_s = u32::try_from(asked_s.unwrap_or(0)).unwrap_or(u32::MAX).min(RETRY_AFTER_MAX_S);
-        Self { why: format!("the endpoint answered {}{hint}", status.as_u16()), pause_s }
+        let why = format!("the endpoint answered {}{hint}", status.as_u16());
+        Self { why, is_gone: status == StatusCode::GONE, pause_s }
     }
 
     /// The error of an attempt at the event with this number.

@@ -300,7 +300,7 @@ pub async fn read(
     let found = api.cluster.entity::<Endpoints>(ALL).state(consistency).await?;
     let endpoint = found.state.find(&id).ok_or_else(|| Problem::not_found(NAMED, &id))?;
     let (version, applied_index) = (endpoint.version, found.applied_index);
-    let view = Suspended::read(&api.cluster, consistency).await.view(endpoint);
+    let view = Suspended::read(&api.cluster, consistency).await.view(endpoint).with_reason(&found.state);
     Ok(Read { request: &request, consistency, version, applied_index }.respond(&view))
 }
 
@@ -318,7 +318,7 @@ pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Response, Problem>
     let consistency = only_consistency(&uri)?;
     let found = api.cluster.entity::<Endpoints>(ALL).state(consistency).await?;
     let suspended = Suspended::read(&api.cluster, consistency).await;
-    let data = found.state.endpoints.iter().map(|endpoint| suspended.view(endpoint)).collect();
+    let data = found.state.endpoints.iter().map(|endpoint| suspended.view(endpoint).with_reason(&found.state)).collect();
     let mut response = axum::Json(List { data, has_more: false }).into_response();
     if consistency == Consistency::Local {
         response.headers_mut().insert(APPLIED_INDEX, HeaderValue::from(found.applied_index));
@@ -346,7 +346,7 @@ pub async fn resume(
     let endpoints = api.cluster.entity::<Endpoints>(ALL).state(Consistency::Linearizable).await?.state;
     let endpoint = endpoints.find(&id).ok_or_else(|| Problem::not_found(NAMED, &id))?;
     api.cluster.resume_handler(&delivery::handler(endpoint.slot)).await?;
-    Ok(axum::Json(EndpointView::of(endpoint)))
+    Ok(axum::Json(EndpointView::of(endpoint).with_reason(&endpoints)))
 }
 
 fn only_consistency(uri: &Uri) -> Result<Consistency, Problem> {
@@ -360,6 +360,7 @@ fn only_consistency(uri: &Uri) -> Result<Consistency, Problem> {
 struct Changed {
     endpoint: Endpoint,
     suspended: bool,
+    disabled_reason: Option<String>,
     /// True if the change had already been made.
     replayed: bool,
     receipt: Option<Receipt>,
@@ -367,7 +368,8 @@ struct Changed {
 
 impl Changed {
     fn written(&self, status: StatusCode, view: impl Fn(&Endpoint) -> EndpointView) -> Response {
-        let view = EndpointView { suspended: self.suspended, ..view(&self.endpoint) };
+        let disabled_reason = self.disabled_reason.clone();
+        let view = EndpointView { suspended: self.suspended, disabled_reason, ..view(&self.endpoint) };
         let written = reply::written(status, &view, self.endpoint.version, self.replayed);
         reply::with_receipt(written, self.receipt)
     }
@@ -386,7 +388,11 @@ async fn change(
     match reply {
         Reply::Endpoint(endpoint) => {
             let suspended = Suspended::read(&api.cluster, Consistency::Linearizable).await.has(&endpoint);
-            Ok(Changed { endpoint: *endpoint, suspended, replayed, receipt })
+            // The change is made, so a failed read must not fail the request.
+            let found = api.cluster.entity::<Endpoints>(ALL).state(Consistency::Linearizable).await.ok();
+            let disabled_reason =
+                found.and_then(|found| EndpointView::of(&endpoint).with_reason(&found.state).disabled_reason);
+            Ok(Changed { endpoint: *endpoint, suspended, disabled_reason, replayed, receipt })
         }
         Reply::Deleted => {
             tracing::error!(%id, "the endpoints answered a change without the endpoint");

@@ -4,7 +4,7 @@ use super::{
     copy::{self, Copy},
     delivery::{self, Delivery, Progress, Round},
     destination,
-    endpoints::Endpoint,
+    endpoints::{self, ALL, Endpoint, Endpoints, What},
     events::{self, Announced, TEST, type_of},
     refusal::{Carried, Refusal},
     secret::signatures,
@@ -18,6 +18,7 @@ use hyper::{Request, header};
 use quorate_client::outbound::{Client, Trust};
 use quorate_entity::Entity;
 use quorate_runtime::{
+    __private::Feature,
     Cluster,
     cluster::{Consistency, NodeHandle, Recorded, TaskError},
 };
@@ -159,7 +160,7 @@ impl Sender {
         if endpoint.since_ms != before && is_dropped(cluster, round).await? {
             return Ok(None);
         }
-        Ok(Some(Target { endpoint: endpoint.clone(), is_guarded: known.guarded.contains(&endpoint.id) }))
+        Ok(Some(Target { endpoint: endpoint.clone(), is_guarded: known.flags.guarded.contains(&endpoint.id) }))
     }
 
     async fn post(&self, target: &Target, message: Message, cluster: &Cluster) -> Result<(), Refusal> {
@@ -171,6 +172,9 @@ impl Sender {
         let outcome = if sent.is_ok() { "delivered" } else { "failed" };
         metrics::counter!("quorate_webhook_requests_total", "outcome" => outcome).increment(1);
         metrics::histogram!("quorate_webhook_seconds").record(begun.elapsed().as_secs_f64());
+        if sent.as_ref().is_err_and(|refusal| refusal.is_gone) {
+            Box::pin(disable_as_gone(cluster, &target.endpoint)).await;
+        }
         sent
     }
 
@@ -204,6 +208,20 @@ impl Sender {
 
 fn new_client(trust: &Trust) -> Client {
     Client::new(trust.clone(), REQUEST_TIMEOUT).with_proxies()
+}
+
+/// Disables an endpoint that has answered 410, unless it was changed since the request. Its rounds end at their next
+/// attempts. If it stays enabled, those attempts get here again.
+async fn disable_as_gone(cluster: &Cluster, endpoint: &Endpoint) {
+    if !cluster.supports(Feature::GoneEndpoints) {
+        return;
+    }
+    let id = &endpoint.id;
+    let command = endpoints::Command { id: id.clone(), if_version: Some(endpoint.version), what: What::DisableAsGone };
+    match cluster.entity::<Endpoints>(ALL).ask(command).await {
+        Ok(_) => tracing::warn!(endpoint = id, "a webhook endpoint has answered 410, and is disabled"),
+        Err(error) => tracing::debug!(endpoint = id, %error, "this 410 does not disable its webhook endpoint"),
+    }
 }
 
 /// True if the round was ended before its endpoint was enabled again: see `waiting::drop_all`.

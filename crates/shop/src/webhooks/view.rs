@@ -1,6 +1,10 @@
 //! An endpoint and its deliveries as the API shows them.
 
-use super::{delivery, endpoints::Endpoint, events::TEST};
+use super::{
+    delivery,
+    endpoints::{Endpoint, State},
+    events::TEST,
+};
 use quorate_http::time::rfc3339;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -22,6 +26,10 @@ pub struct EndpointView {
     /// A `disabled` endpoint receives no events.
     #[schema(inline)]
     pub status: Status,
+    /// Why the shop has disabled the endpoint. Absent if it is enabled, or if a client has disabled it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(example = "the endpoint answered 410 Gone")]
+    pub disabled_reason: Option<String>,
     /// True from a restore until an operator resumes the endpoint. Its events wait meanwhile. It does not change `version`.
     #[serde(default)]
     #[schema(required)]
@@ -124,6 +132,7 @@ impl EndpointView {
             enabled_events: endpoint.enabled_events.clone(),
             description: endpoint.description.clone(),
             status: if endpoint.enabled { Status::Enabled } else { Status::Disabled },
+            disabled_reason: None,
             suspended: false,
             secret: None,
             old_secrets_expire_at: endpoint.old_secrets.iter().map(|old| rfc3339(old.until_ms)).collect(),
@@ -131,6 +140,12 @@ impl EndpointView {
             created_at: rfc3339(endpoint.created_at_ms),
             updated_at: rfc3339(endpoint.updated_at_ms),
         }
+    }
+
+    /// Adds the reason why the shop has disabled the endpoint, if it has.
+    pub(super) fn with_reason(self, endpoints: &State) -> Self {
+        let is_gone = self.status == Status::Disabled && endpoints.flags.gone.contains(&self.id);
+        Self { disabled_reason: is_gone.then(|| "the endpoint answered 410 Gone".to_owned()), ..self }
     }
 
     /// The view with the secret, which has just been created.

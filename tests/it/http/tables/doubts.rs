@@ -119,12 +119,16 @@ async fn undecoded_cell_names_the_charset_unless_it_is_ignored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn json_under_another_content_type_is_refused_with_the_right_type() {
+async fn unreadable_json_is_refused_with_its_cause() {
     let shop = Shop::start(1).await;
     let array = r#"[{"sku": "mug", "on_hand": 8}]"#;
     for media_type in ["text/csv", "application/jsonl"] {
         let refused = send(&shop, "", media_type, array).await.is(422).text;
         assert!(refused.contains("as application/json"), "{refused}");
+    }
+    for (file, cause) in [("[\n{\"sku\": \"ü\", \"on_hand\": NaN}]", "`NaN}]` is not valid"), (&array[..20], "cut off")] {
+        let refused = send(&shop, "", "application/json", file).await.is(400).text;
+        assert!(refused.contains(cause), "{refused}");
     }
     assert_eq!(levels(&shop).await, "");
     shop.stop().await;

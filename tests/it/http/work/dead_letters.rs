@@ -46,7 +46,8 @@ impl Entity for Filler {
     type Rejection = String;
 
     fn decide((): &(), count: usize, _: &Context<'_>) -> Decision<Self> {
-        let letter = Effect::dead_letter(quorate::entity::Task::new("filler", "", Vec::<u8>::new()), 1, "no");
+        let task = quorate::entity::Task::new("filler", "", Vec::<u8>::new());
+        let letter = Effect::TaskLetter { task, attempts: 1, error: "no".into() };
         Decision::reply(()).with_all(vec![letter; count])
     }
 

@@ -41,6 +41,8 @@ class Subject(TypedDict, total=False):
     """Each is a kind and a key."""
     entities: Iterable[tuple[str, str]]
     """Each is a type and an id, such as `("payment", "pay_…")`."""
+    unshipped: bool
+    """Also redacts orders with units left to ship, which lose their addresses. Otherwise the erasure waits for them."""
 
 
 class AcceptedErasure(TypedDict):

@@ -245,7 +245,7 @@ impl Replica {
             };
             state.meta.next_effect = state.meta.next_effect.max(sent);
             for (number, outgoing) in unconfirmed {
-                let letter = DeadLetter { outgoing, error: UNCONFIRMED.to_owned(), at_ms };
+                let letter = DeadLetter { outgoing, error: UNCONFIRMED.to_owned(), at_ms, pool: Default::default() };
                 state.overlay.local().put(keys::dead_letter(number), encode(&letter)?);
             }
             Ok(shard)

@@ -81,7 +81,8 @@ impl ShardHost {
     /// is a later entry that it has applied.
     pub(super) async fn pin_rows(self: &Arc<Self>, index: u64) -> Result<bool, u64> {
         let (generation, deadline) = (self.machine().generation(), Instant::now() + PIN_WAIT);
-        let Ok(Ok(scan)) = timeout_at(deadline, self.machine().scan_at(index)?).await else { return Ok(false) };
+        let Ok(Ok(mut scan)) = timeout_at(deadline, self.machine().scan_at(index)?).await else { return Ok(false) };
+        scan.node = self.group().me();
         let is_awaited = self.parents_of_waiting_move().is_some();
         if !is_awaited && timeout_at(deadline, self.scans().turn.take()).await.is_err() {
             return Ok(false);

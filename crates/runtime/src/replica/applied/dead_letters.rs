@@ -4,22 +4,25 @@
 //! A retry gets a new number, because receivers treat all numbers below the lowest waiting one as received. A task
 //! keeps the idempotency key of its handler. A tell cannot take effect twice: it is given up only while its receiver
 //! reports that it has not accepted it.
+//!
+//! Each letter is in a [`Pool`], and pushes out only letters of that pool. The log entry names the pool, so all replicas
+//! drop the same letters, whichever release they run.
 
 use super::{AppliedState, Delivery, Outgoing};
 use crate::{
     replica::{
         entry::KeyedAnswer,
-        rows::{RowKind, encode, keys},
+        rows::{RowKind, decode, encode, keys},
     },
     request::CausalChain,
 };
-use quorate_entity::{EntityKey, ShardId, Versioned};
+use quorate_entity::{EntityKey, ShardId, Versioned, codec::Tail};
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
-/// Maximum number of dead letters per shard. One more removes the oldest. This is a constant and not an option, because
-/// all replicas must use the same value.
+/// Maximum number of dead letters per shard and pool. One more removes the oldest. This is a constant and not an option,
+/// because all replicas must use the same value.
 pub const LETTERS_MAX: usize = 10_000;
 /// Number of keys read at once when a replica opens.
 const LOAD_STEP: usize = 64;
@@ -37,6 +40,19 @@ pub struct DeadLetter {
     pub error: String,
     /// When it was given up, in milliseconds since the epoch.
     pub at_ms: u64,
+    /// The letters with which it shares a limit. Must stay the last field.
+    #[serde(default)]
+    pub pool: Tail<Pool>,
+}
+
+/// The dead letters that share a limit. The names are stored.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Pool {
+    /// Jobs, tells and timers, and the tasks that failed before all members had the feature `TaskLetters`.
+    #[default]
+    Common,
+    /// The tasks of queues, which can fail in great numbers.
+    Tasks,
 }
 
 /// Identifies an effect in the whole cluster. Written `3_17`, after a prefix for its kind.
@@ -86,7 +102,14 @@ impl AppliedState {
             let page = self.overlay.scan(&start, RowKind::DeadLetter.end(), LOAD_STEP)?;
             let Some((last, _)) = page.last() else { return Ok(()) };
             start = keys::join(&[last, &[0]]);
-            self.letters.extend(page.iter().filter_map(|(key, _)| keys::parse_number(key)));
+            for (key, value) in &page {
+                let Some(number) = keys::parse_number(key) else { continue };
+                self.letters.insert(number);
+                // A damaged letter is reported when it is read. It must not keep the shard from opening.
+                if decode::<DeadLetter>(value).is_ok_and(|letter| *letter.pool == Pool::Tasks) {
+                    self.task_letters.insert(number);
+                }
+            }
         }
     }
 
@@ -103,16 +126,22 @@ impl AppliedState {
 
     /// Moves an effect from the outbox to the dead letters.
     pub fn bury(&mut self, number: u64, at_ms: u64, error: String) -> Result<(), Error> {
+        self.bury_in(Pool::Common, number, at_ms, error)
+    }
+
+    /// Like [`Self::bury`], into this pool.
+    pub fn bury_in(&mut self, pool: Pool, number: u64, at_ms: u64, error: String) -> Result<(), Error> {
         let Some(outgoing) = self.outbox.get(&number).cloned() else { return Ok(()) };
         self.drop_outgoing(number);
-        let letter = DeadLetter { outgoing, error, at_ms };
+        let letter = DeadLetter { outgoing, error, at_ms, pool: Tail(pool) };
         self.overlay.replicated().put(keys::dead_letter(number), encode(&letter)?);
         self.letters.insert(number);
-        while self.letters.len() > LETTERS_MAX
-            && let Some(oldest) = self.letters.pop_first()
-        {
-            tracing::error!(oldest, "there are more than {LETTERS_MAX} dead letters; the oldest is dropped");
-            self.overlay.replicated().delete(keys::dead_letter(oldest));
+        if pool == Pool::Tasks {
+            self.task_letters.insert(number);
+        }
+        while let Some(oldest) = self.excess_letter(pool) {
+            tracing::error!(oldest, ?pool, "there are more than {LETTERS_MAX} dead letters; the oldest is dropped");
+            self.delete_letter(oldest);
         }
         Ok(())
     }
@@ -153,13 +182,30 @@ impl AppliedState {
 
     fn take_letter(&mut self, number: u64, answer: Option<KeyedAnswer>) -> Result<Option<DeadLetter>, Error> {
         let Some(letter) = self.letter(number)? else { return Ok(None) };
-        self.letters.remove(&number);
-        self.overlay.replicated().delete(keys::dead_letter(number));
+        self.delete_letter(number);
         if let Some(answer) = answer {
             let id = EffectId { shard: self.overlay.group().shard(), number };
             self.keep_answer(&id.answers_at(), answer)?;
         }
         Ok(Some(letter))
+    }
+
+    /// The oldest letter of a pool that has too many.
+    fn excess_letter(&self, pool: Pool) -> Option<u64> {
+        let tasks = self.task_letters.len();
+        match pool {
+            Pool::Tasks if tasks > LETTERS_MAX => self.task_letters.first().copied(),
+            Pool::Common if self.letters.len() - tasks > LETTERS_MAX => {
+                self.letters.difference(&self.task_letters).next().copied()
+            }
+            Pool::Tasks | Pool::Common => None,
+        }
+    }
+
+    fn delete_letter(&mut self, number: u64) {
+        self.letters.remove(&number);
+        self.task_letters.remove(&number);
+        self.overlay.replicated().delete(keys::dead_letter(number));
     }
 }
 

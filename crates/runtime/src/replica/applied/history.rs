@@ -67,8 +67,9 @@ impl AppliedState {
         Ok(())
     }
 
-    /// Deletes an entity's events up to this number.
+    /// Deletes an entity's events up to this number, and its rejected tells, whose reasons may quote its data.
     pub(super) fn forget_history(&mut self, key: &EntityKey, upto: u64) -> Result<(), Error> {
+        self.rejected_tells.forget(&mut self.overlay, key);
         let entity = self.entity_before_deletion(key)?;
         let (forgotten, upto) = (entity.forgotten, upto.min(entity.version));
         entity.forgotten = forgotten.max(upto);

@@ -2,6 +2,11 @@
 //!
 //! The running hash covers what a replica has written. A digest covers what it has now, so it also shows rows that were
 //! lost or changed afterwards.
+//!
+//! A replica with a state that does not follow from its events agrees with no other replica on its derived rows. So two
+//! replicas with the same mistake cannot outvote the right one.
+
+mod replay;
 
 use crate::{
     replica::{
@@ -16,8 +21,9 @@ use crate::{
     },
     replication::RowSum,
 };
-use quorate_entity::Versioned;
+use quorate_entity::{NodeId, Versioned};
 use quorate_storage::Error;
+use replay::Replays;
 use serde::{Deserialize, Serialize};
 use std::{
     hash::{BuildHasher, RandomState},
@@ -54,6 +60,11 @@ pub struct Derived {
 /// Computes a digest in steps. Entries that are applied meanwhile do not change it.
 pub struct DigestScan {
     pub index: u64,
+    /// The node of the replica. It makes the checksum of wrong states unique.
+    pub node: NodeId,
+    replays: Replays,
+    /// False while a move fills the shard. An entity's events then arrive apart from its state.
+    has_whole_entities: bool,
     rows: Overlay,
     scan: Scan,
     registry: Arc<Registry>,
@@ -71,7 +82,18 @@ impl DigestScan {
         shared.add(keys::RUNNING_HASH, &state.overlay.running_hash.saved().hash);
         let has_lists = registry.entity_types().all(|of| of.lists_version() == 0 || lists.contains_key(of.name()));
         let (index, derived) = (meta.progress.position.map_or(0, |at| at.index), has_lists.then(RowHasher::default));
-        Ok(Self { index, rows: state.overlay.pin(), scan: Scan::from(&[]), registry, lists, shared, derived })
+        Ok(Self {
+            index,
+            node: NodeId(0),
+            replays: Replays::default(),
+            has_whole_entities: state.last_chunk().is_none(),
+            rows: state.overlay.pin(),
+            scan: Scan::from(&[]),
+            registry,
+            lists,
+            shared,
+            derived,
+        })
     }
 
     pub fn rows(&self) -> &Overlay {
@@ -80,6 +102,9 @@ impl DigestScan {
 
     /// Reads some rows. Returns the digest after the last of them.
     pub fn step(&mut self) -> Result<Option<Digest>, Error> {
+        if !self.replays.is_done() {
+            return self.replays.step(&self.rows).map(|()| None);
+        }
         match self.scan.step(|start, limit| self.rows.scan(start, keys::END, limit)) {
             Ok(rows) if rows.is_empty() => {}
             Ok(rows) => {
@@ -89,6 +114,14 @@ impl DigestScan {
             // The checksum then differs from that of a sound replica.
             Err(error) if is_wrong_row(&error) => self.shared.add(&[], error.to_string().as_bytes()),
             Err(error) => return Err(error),
+        }
+        if let Some(entity) = &self.replays.wrong {
+            tracing::error!(
+                %entity,
+                "a stored state does not follow from its events; raise `STATE_VERSION` if `evolve` has changed, and \
+                 make sure that it is pure"
+            );
+            self.derived.iter_mut().for_each(|derived| derived.add(&[], &self.node.0.to_le_bytes()));
         }
         let derived = self.derived.as_ref().map(|hasher| Derived { build: self.build(), checksum: hasher.checksum() });
         Ok(Some(Digest { index: self.index, rows: self.shared.sum(), derived, at_ms: crate::clock::now_ms() }))
@@ -123,10 +156,17 @@ impl DigestScan {
         let entity_type = keys::parse_type(key).and_then(|name| self.registry.entity_type(name));
         let (Some(entity_type), Some(derived)) = (entity_type, &mut self.derived) else { return };
         // An earlier build may have written the state, on each replica at another time.
-        let encode_again = || entity_type.save(&entity_type.load(&state?).ok()??).ok();
-        match encode_again() {
-            Some(state) => derived.add(key, &sum_in_any_order(&state.bytes).to_le_bytes()),
-            None => self.derived = None,
+        let loaded = state.and_then(|state| entity_type.load(&state).ok()?);
+        let saved = loaded.as_ref().and_then(|state| entity_type.save(state).ok());
+        let (Some(loaded), Some(saved)) = (loaded, saved) else {
+            self.derived = None;
+            return;
+        };
+        derived.add(key, &sum_in_any_order(&saved.bytes).to_le_bytes());
+        if self.has_whole_entities
+            && let Some(entity) = keys::parse_entity(key)
+        {
+            self.replays.add(entity, entity_type, version, loaded);
         }
     }
 

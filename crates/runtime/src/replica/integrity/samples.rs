@@ -124,8 +124,9 @@ impl<'a> Sampler<'a> {
         let (events, is_whole) = self.history(rows, name, key)?;
         self.check_events(name, key, &events);
         let reading = state.filter(|_| is_whole).map(|state| self.registry.read_state(name, &state, &events));
-        if let Some(problem) = reading.filter(|reading| *reading == StateReading::Wrong).and_then(StateReading::problem)
-        {
+        // A node rebuilds a state that it cannot decode.
+        let misread = reading.filter(|reading| *reading != StateReading::Undecodable);
+        if let Some(problem) = misread.and_then(StateReading::problem) {
             self.note(name, Part::State, key, problem);
         }
         Ok(())

@@ -4,12 +4,12 @@
 use super::plan::{Plan, Planner, Row};
 use quorate_http::{
     extract::parse,
-    problem::Problem,
-    table::{Errors, Position, line_ends, trim, whole_number},
+    problem::{Code, Problem},
+    table::{Errors, Position, excerpt, line_ends, trim, whole_number},
 };
 use serde::{
     Deserialize, Deserializer,
-    de::{IgnoredAny, SeqAccess, Visitor},
+    de::{DeserializeOwned, IgnoredAny, SeqAccess, Visitor},
 };
 use serde_json::{Number, value::RawValue};
 use std::fmt;
@@ -85,7 +85,7 @@ pub fn read_lines(text: &str) -> Result<Plan, Problem> {
 
 pub fn read_document(text: &str) -> Result<Plan, Problem> {
     let is_array = text.trim_start().starts_with('[');
-    let items: Box<RawValue> = if is_array { parse(text.as_bytes())? } else { parse::<Body>(text.as_bytes())?.items };
+    let items: Box<RawValue> = if is_array { parse_text(text)? } else { parse_text::<Body>(text)?.items };
     let mut planner = Planner::default();
     let rest = items.get();
     let line = 1 + line_ends(text.split('[').next().unwrap_or_default());
@@ -122,7 +122,7 @@ fn row(planner: &mut Planner, line: usize, json: &str) -> Option<()> {
         planner.wrong("", Position { value: Some(json), ..Position::line(line) }, what);
         return None;
     }
-    let item = parse::<Item>(json.as_bytes()).map_err(|problem| unreadable(planner, line, &problem)).ok()?;
+    let item = parse_text::<Item>(json).map_err(|problem| unreadable(planner, line, &problem)).ok()?;
     let at = Position { line: Some(line), column: Some("sku"), value: Some(&item.sku) };
     let sku = planner.sku(&item.sku, at);
     let (field, units) = match (&item.on_hand, &item.counted) {
@@ -149,6 +149,27 @@ fn number(planner: &mut Planner, line: usize, field: &'static str, number: &Numb
     let has_fraction = number.as_f64().is_some_and(|number| number.fract() != 0.0);
     let whole = if has_fraction { Err("is not a whole number") } else { whole_number(&text) };
     planner.number(field, whole, false, Position { line: Some(line), column: Some(field), value: Some(&text) })
+}
+
+/// Adds the wrong text to a syntax error, because "expected value" does not tell people what to correct.
+fn parse_text<T: DeserializeOwned>(text: &str) -> Result<T, Problem> {
+    parse(text.as_bytes()).map_err(|mut problem| {
+        if problem.code == Code::MalformedJson
+            && let Err(error) = serde_json::from_str::<IgnoredAny>(text)
+        {
+            problem.detail = format!("{}; {}", problem.detail, syntax_cause(text, &error));
+        }
+        problem
+    })
+}
+
+fn syntax_cause(text: &str, error: &serde_json::Error) -> String {
+    if error.is_eof() {
+        return if text.trim().is_empty() { "the file is empty" } else { "the JSON is cut off" }.to_owned();
+    }
+    let line = text.lines().nth(error.line().saturating_sub(1)).unwrap_or_default();
+    let rest = (0..error.column()).rev().find_map(|start| line.get(start..)).unwrap_or(line);
+    format!("`{}` is not valid here: JSON has no comments, no NaN, and no comma before `]` or `}}`", excerpt(rest))
 }
 
 fn unreadable(planner: &mut Planner, line: usize, problem: &Problem) {

@@ -139,11 +139,11 @@ fn a_test_event_goes_to_the_queue_of_an_enabled_endpoint() {
 fn endpoint_is_guarded_from_its_first_guarded_command_until_it_is_deleted() {
     let mut told = Told::default();
     told.one(1, create("http://x/")).expect("made");
-    assert!(told.state.guarded.is_empty());
+    assert!(told.state.flags.guarded.is_empty());
     let changes = |url: &str| Changes { url: Some(url.into()), ..Changes::default() };
     assert_eq!(told.one(2, What::UpdateGuarded(changes("http://y/"))).expect("changed").version, 2);
     told.one(3, What::Update(changes("http://z/"))).expect("changed");
-    assert!(told.state.guarded.contains("we_1"));
+    assert!(told.state.flags.guarded.contains("we_1"));
     assert_eq!(told.at(4, "we_1", None, What::Delete), Ok(Reply::Deleted));
     assert_eq!(told.state, State::default());
 }
@@ -155,6 +155,20 @@ fn guarded_forms_keep_their_bytes_and_a_state_without_them_has_those_of_format_6
     assert_eq!(Codec::Bincode.encode("state", &state), Codec::Bincode.encode("state", &state.endpoints));
     Endpoints::evolve(&mut state, &event);
     assert_eq!(Codec::Bincode.decode("event", b"\x04\x04we_1"), Ok(event));
-    assert_eq!(Codec::Bincode.decode("state", b"\x00\x01\x06\x91\xa4we_1"), Ok(state));
+    assert_eq!(Codec::Bincode.decode("state", b"\x00\x01\x15\x82\xa7guarded\x91\xa4we_1\xa4gone\x90"), Ok(state));
+    assert_eq!(Codec::Bincode.decode("event", b"\x05\x04we_1"), Ok(Event::Gone { id: "we_1".into() }));
+    assert_eq!(Codec::Bincode.decode("command", b"\x07"), Ok(What::DisableAsGone));
     assert_eq!(Codec::Bincode.decode("command", b"\x06\0\0\0\0"), Ok(What::UpdateGuarded(Changes::default())));
+}
+
+#[test]
+fn late_410_does_not_disable_an_endpoint_that_has_a_new_url() {
+    let mut told = Told::default();
+    told.one(1, create("http://x/")).expect("made");
+    told.one(2, What::Update(Changes { url: Some("http://y/".into()), ..Changes::default() })).expect("changed");
+    assert_eq!(told.at(3, "we_1", Some(1), What::DisableAsGone), Err(Rejection::VersionMismatch { actual: 2 }));
+    told.at(4, "we_1", Some(2), What::DisableAsGone).expect("disabled");
+    assert!(!told.state.endpoints[0].enabled && told.state.flags.gone.contains("we_1"));
+    told.at(5, "we_1", None, What::Delete).expect("deleted");
+    assert_eq!(told.state, State::default());
 }

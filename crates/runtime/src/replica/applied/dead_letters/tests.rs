@@ -154,6 +154,39 @@ fn the_oldest_letter_goes_when_there_are_too_many() {
 }
 
 #[test]
+fn letters_push_out_only_those_of_their_own_pool_also_after_a_restart() {
+    let mut state = state();
+    let task = || quorate_entity::Task::new("mail", "t", Vec::<u8>::new());
+    let job_fails = |state: &mut AppliedState| ask_for(state, Effect::dead_letter(task(), 1, "no"), 1);
+    let task_fails =
+        |state: &mut AppliedState| ask_for(state, Effect::TaskLetter { task: task(), attempts: 1, error: "no".into() }, 1);
+    let has = |state: &AppliedState, number| state.letter(number).expect("readable").is_some();
+    let job = job_fails(&mut state);
+    let tasks: Vec<u64> = (0..LETTERS_MAX).map(|_| task_fails(&mut state)).collect();
+    state.settle().expect("written");
+    state.load().expect("read");
+    task_fails(&mut state);
+    assert_eq!([job, tasks[0], tasks[1]].map(|number| has(&state, number)), [true, false, true]);
+
+    let jobs: Vec<u64> = (1..LETTERS_MAX).map(|_| job_fails(&mut state)).collect();
+    assert!(has(&state, job), "the letters of tasks take none of its room");
+    job_fails(&mut state);
+    job_fails(&mut state);
+    assert_eq!([job, jobs[0], jobs[1], tasks[1]].map(|number| has(&state, number)), [false, false, true, true]);
+    assert_eq!(state.letters.len(), 2 * LETTERS_MAX);
+}
+
+#[test]
+fn letter_of_the_common_pool_has_the_bytes_of_format_6() {
+    let mut state = state();
+    let number = ask_for(&mut state, Effect::job("mail", "t", vec![1]), 1);
+    give_up(&mut state, number, 2);
+    let letter = state.letter(number).expect("readable").expect("there");
+    let old = encode(&(&letter.outgoing, &letter.error, letter.at_ms)).expect("encodes");
+    assert_eq!(encode(&letter).expect("encodes"), old);
+}
+
+#[test]
 fn letters_come_in_pages() {
     let mut state = state();
     for _ in 0..5 {

@@ -84,6 +84,18 @@ fn equal_replicas_have_one_digest_whatever_their_checkpoints_and_the_order_of_th
 }
 
 #[test]
+fn only_states_that_follow_from_their_events_agree_between_nodes() {
+    let derived = |node, change: fn(Bytes) -> Option<Bytes>| {
+        let mut scan = DigestScan::of(&mut stored(b'e', change)).unwrap();
+        scan.node = NodeId(node);
+        std::iter::repeat_with(|| scan.step().unwrap()).flatten().next().unwrap().derived.unwrap()
+    };
+    assert_eq!(derived(1, Some), derived(2, Some));
+    let wrong = |record: Bytes| with_last_byte(&record, |count| count + 1);
+    assert_ne!(derived(1, wrong), derived(2, wrong));
+}
+
+#[test]
 fn lost_or_changed_row_changes_the_digest() {
     let (shared, derived) = checksums(replica());
     let damaged = [

@@ -1,0 +1,96 @@
+//! Uses of the features that keep dead letters, addresses and orders from getting lost.
+
+use super::{Node, ask_shop};
+use crate::{
+    http::receiver::{Fault, Receiver},
+    support::harness::{PATIENCE, wait_until},
+};
+use axum::{body::Body, http};
+use quorate::{
+    Entity,
+    entity::{Context, Decision, Effect, Task},
+};
+use serde_json::{Value, json};
+use std::sync::atomic::{AtomicU64, Ordering};
+use tower::ServiceExt as _;
+
+/// Leaves the dead letters of as many failed tasks as its command says, or that of one job.
+pub struct Letters;
+
+impl Entity for Letters {
+    const TYPE: &'static str = "letters";
+    type State = ();
+    type Command = Option<usize>;
+    type Event = ();
+    type Reply = ();
+    type Rejection = String;
+
+    fn decide((): &(), tasks: Option<usize>, _: &Context<'_>) -> Decision<Self> {
+        let task = Task::new("letters", "", Vec::<u8>::new());
+        let letters = match tasks {
+            Some(count) => vec![Effect::TaskLetter { task, attempts: 1, error: "no".into() }; count],
+            None => vec![Effect::dead_letter(task, 1, "no")],
+        };
+        Decision::reply(()).with_all(letters)
+    }
+
+    fn evolve((): &mut (), (): &()) {}
+}
+
+pub async fn oldest_letter_outlives_failed_tasks(node: &Node) -> bool {
+    let letters = node.cluster.entity::<Letters>("all");
+    let oldest = async || node.cluster.dead_letters(None, 1).await.expect("a page").data[0].id;
+    letters.ask(None).await.expect("a job fails");
+    let before = oldest().await;
+    for _ in 0..2 {
+        letters.ask(Some(5000)).await.expect("tasks fail");
+    }
+    oldest().await == before
+}
+
+pub async fn erasure_takes_unshipped(node: &Node) -> bool {
+    let request = json!({"customer_id": "nobody", "unshipped": true});
+    ask_shop(node, "POST", "/admin/v1/erasures", request).await["status"] == "running"
+}
+
+/// A cancelled call may leave an endpoint behind, which gets no event.
+pub async fn gone_endpoint_is_disabled(node: &Node) -> bool {
+    let receiver = Receiver::open(|_, _| Fault::Refused(410)).await;
+    let endpoint = json!({"url": receiver.url, "enabled_events": ["payment.disputed"]});
+    let path = path_of("/v1/webhook_endpoints", &ask_shop(node, "POST", "/v1/webhook_endpoints", endpoint).await);
+    ask_shop(node, "POST", &format!("{path}/send"), json!({})).await;
+    let has_failed = || async { get(node, &format!("{path}/deliveries")).await["data"][0]["status"] == "failed" };
+    wait_until("the test event fails", PATIENCE, has_failed).await;
+    let is_disabled = get(node, &path).await["status"] == "disabled";
+    ask_shop(node, "DELETE", &path, json!({})).await;
+    is_disabled
+}
+
+pub async fn acknowledged_order_is_to_ship(node: &Node) -> bool {
+    static PLACED: AtomicU64 = AtomicU64::new(0);
+    let customer = format!("credited-{}", PLACED.fetch_add(1, Ordering::Relaxed));
+    let items = json!([{"sku": "gift", "quantity": 1, "unit_price": 500}]);
+    let order = json!({"customer_id": customer, "currency": "EUR", "payment": "external", "items": items});
+    ask_shop(node, "PUT", "/v1/inventory/gift", json!({"on_hand": 1000})).await;
+    let request = http::Request::post("/v1/orders").header("content-type", "application/json");
+    let request = request.header("idempotency-key", &customer).header("prefer", "wait=20");
+    let path = path_of("/v1/orders", &send(node, request, Body::from(order.to_string())).await);
+    ask_shop(node, "POST", &format!("{path}/credits"), json!({"amount": {"amount": 500, "currency": "EUR"}})).await;
+    let released = ask_shop(node, "POST", &format!("{path}/resolve"), json!({"action": "acknowledge"})).await;
+    assert_eq!(released["status"], "confirmed", "{released}");
+    get(node, &format!("/v1/orders?to_ship=true&customer_id={customer}")).await["data"][0]["id"] == released["id"]
+}
+
+fn path_of(route: &str, created: &Value) -> String {
+    format!("{route}/{}", created["id"].as_str().unwrap_or_else(|| panic!("{created}")))
+}
+
+async fn get(node: &Node, path: &str) -> Value {
+    send(node, http::Request::get(path), Body::empty()).await
+}
+
+async fn send(node: &Node, request: http::request::Builder, body: Body) -> Value {
+    let request = request.body(body).expect("a request");
+    let response = crate::http::router(node.cluster.clone()).oneshot(request).await.expect("a response");
+    serde_json::from_slice(&axum::body::to_bytes(response.into_body(), usize::MAX).await.expect("a body")).expect("JSON")
+}
