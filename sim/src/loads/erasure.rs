@@ -93,11 +93,13 @@ impl Erasure {
 
 /// Ships the order when it is confirmed, unless it fails before.
 async fn ship(client: &Client, path: &str) {
-    let has_settled = |order: &Value| ["confirmed", "cancelled", "rejected", "expired"].contains(&text(&order["status"]));
+    let has_settled =
+        |order: &Value| ["confirmed", "cancelled", "rejected", "expired"].contains(&text(&order["status"]));
     let order = client.until(path, has_settled).await;
     if order["status"] == "confirmed" {
         client.expect(order["redacted_at"].is_null(), || format!("LOST: {path} is erased before its shipment"));
-        client.write(client.request("POST", &format!("{path}/fulfillments"), json!({})), &[200]).await;
+        // The reply under a key would keep the order's metadata on the disks.
+        client.send(&client.request("POST", &format!("{path}/fulfillments"), json!({})).without_key()).await;
     }
 }
 
