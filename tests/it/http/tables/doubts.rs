@@ -126,7 +126,8 @@ async fn unreadable_json_is_refused_with_its_cause() {
         let refused = send(&shop, "", media_type, array).await.is(422).text;
         assert!(refused.contains("as application/json"), "{refused}");
     }
-    for (file, cause) in [("[\n{\"sku\": \"ü\", \"on_hand\": NaN}]", "`NaN}]` is not valid"), (&array[..20], "cut off")] {
+    for (file, cause) in [("[\n{\"sku\": \"ü\", \"on_hand\": NaN}]", "`NaN}]` is not valid"), (&array[..20], "cut off")]
+    {
         let refused = send(&shop, "", "application/json", file).await.is(400).text;
         assert!(refused.contains(cause), "{refused}");
     }
