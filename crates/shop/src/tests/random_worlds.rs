@@ -327,11 +327,8 @@ fn random_worlds_visit_every_status_the_saga_drives() {
 #[test]
 fn a_lost_effect_is_noticed() {
     let mut noticed = 0;
-    for seed in 0..40 {
-        let mut world = busy_world(seed, 300);
-        if world.kit.messages().is_empty() {
-            continue;
-        }
+    let worlds = (0..400).map(|seed| (seed, busy_world(seed, 300)));
+    for (seed, mut world) in worlds.filter(|(_, world)| !world.kit.messages().is_empty()).take(40) {
         world.kit.messages_mut().remove(0);
         finish(&mut world, seed);
         // A lost query or expiry notice does no harm: nothing waits for it.
