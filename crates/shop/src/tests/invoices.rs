@@ -99,7 +99,7 @@ fn refusal(world: &mut World, (route, body): (&str, Value)) -> Option<Conflict> 
 fn account_shows_what_has_arrived_and_what_was_waived() {
     let returned = [("ship", json!({})), ("return", mugs(1)), money("credit", 380), money("pay", 2_000)];
     assert_eq!(after(&returned), ("partially_returned captured".into(), [2_000, 1_570, 0, 0, 0, 0]));
-    assert_eq!(after(&[money("credit", 3_570)]), ("confirmed voided".into(), [0, 3_570, 0, 0, 0, 0]));
+    assert_eq!(after(&[money("credit", 3_570)]), ("needs_attention voided".into(), [0, 3_570, 0, 0, 0, 0]));
     let cancelled = [money("pay", 500), ("cancel", json!({}))];
     assert_eq!(after(&cancelled), ("needs_attention captured".into(), [500, 3_070, 0, 0, 0, 500]));
     let with_fee = [("cancel", json!({"refund": euros(3_000)}))];

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     Order,
-    order::{Status, body::OrderBody},
+    order::{Resolution, Status, body::OrderBody},
     stock::sku,
 };
 use proptest::{collection::vec, prelude::*, sample::Index, test_runner::RngSeed};
@@ -59,12 +59,15 @@ pub fn staff_requests() -> impl Strategy<Value = (&'static str, Value)> {
     ]
 }
 
-/// Delivers all messages, and retries what needs attention. Then checks that all books agree.
+/// Delivers all messages, and resolves what needs attention. Then checks that all books agree.
 fn close_books(world: &mut World) -> Result<(), TestCaseError> {
     world.run_to_the_end();
-    if view(world).status == Status::NeedsAttention {
-        world.ask::<Order>("ord_1", &command("resolve", json!({"action": "retry"}))).expect("a retry");
-        world.run_to_the_end();
+    // The retry can refund the last money, which holds an order with units left to ship.
+    for action in [Resolution::Retry, Resolution::Acknowledge] {
+        if world.order("ord_1").resolutions().contains(&action) {
+            world.ask::<Order>("ord_1", &command("resolve", json!({"action": action}))).expect("the order offers it");
+            world.run_to_the_end();
+        }
     }
     prop_assert_eq!(world.verdict(), Ok(()));
     let (order, gateway) = (view(world), world.balance("ord_1"));
