@@ -226,7 +226,8 @@ async fn replicas_with_an_outdated_state_do_not_outvote_the_right_one() {
         let index = other.state(Consistency::Linearizable).await.expect("it is read").applied_index;
         until("all replicas are compared", async || {
             let replicas = right.replicas().await;
-            let compared = replicas.iter().filter(|replica| replica.shard.0 == 0).filter_map(|replica| replica.compared);
+            let compared =
+                replicas.iter().filter(|replica| replica.shard.0 == 0).filter_map(|replica| replica.compared);
             compared.filter(|rows| rows.index >= index).count() == 3
         })
         .await;
