@@ -278,7 +278,10 @@ mod tests {
         assert_eq!((state.status(), state.parts, state.search.is_some()), (Status::Waiting, 10, true));
 
         let second = state.after(all_wait(state.next_step())).next_step();
-        assert_eq!(second, Step::Erase { entities: keys(2 * BATCH_MAX).split_off(BATCH_MAX), part: None, unshipped: false });
+        assert_eq!(
+            second,
+            Step::Erase { entities: keys(2 * BATCH_MAX).split_off(BATCH_MAX), part: None, unshipped: false }
+        );
         let freed = state.after(Report::Handled { entities: keys(1), waiting: Vec::new(), redacted: 1, erased: 0 });
         assert!(matches!(freed.next_step(), Step::Search(_)), "{:?}", freed.next_step());
     }

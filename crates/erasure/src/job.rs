@@ -73,7 +73,8 @@ impl Eraser {
         part: Option<u64>,
         unshipped: bool,
     ) -> Result<Report, TaskError> {
-        let groups = outcomes(&self.kinds, cluster, &entities, Mode::Apply { erasure, unshipped }).await.map_err(again)?;
+        let groups =
+            outcomes(&self.kinds, cluster, &entities, Mode::Apply { erasure, unshipped }).await.map_err(again)?;
         // A restore finds the children through their parents, so a record stays small.
         let recorded: Vec<EntityKey> =
             groups.iter().take(entities.len()).flatten().map(|(key, _)| key.clone()).collect();

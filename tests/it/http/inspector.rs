@@ -207,7 +207,10 @@ async fn rejected_tell_outlives_the_owner_and_goes_with_the_history() {
     for id in receivers {
         send(&shop, "ada", json!({"pay": {"to": id, "amount": 900}})).await.is(200);
         let rejected = wait_for_rejection(&shop, id).await;
-        assert_eq!(rejected, json!([{"at": rejected[0]["at"], "command": "credit", "reason": "there is no such account"}]));
+        assert_eq!(
+            rejected,
+            json!([{"at": rejected[0]["at"], "command": "credit", "reason": "there is no such account"}])
+        );
         assert_eq!(shop.get(&path(id, "")).await_answer().await.is(404).body["rejected_tells"], rejected);
     }
     for node in [1, 2] {
@@ -233,7 +236,10 @@ async fn command_takes_effect_once_and_a_wrong_one_not_at_all() {
     for replayed in ["", "true"] {
         let credit = shop.send("POST", &commands).key("fix").json(&json!({"credit": {"amount": 900}}));
         let answer = credit.await_answer().await.is(200);
-        assert_eq!((&answer.body, answer.header("idempotent-replayed")), (&json!({"reply": 900, "version": 2}), replayed));
+        assert_eq!(
+            (&answer.body, answer.header("idempotent-replayed")),
+            (&json!({"reply": 900, "version": 2}), replayed)
+        );
     }
     let rejected = send(&shop, "ada", json!({"credit": {"amount": 0}})).await.is(409);
     assert_eq!((rejected.text("reason"), rejected.text("detail")), ("rejected", "nothing to credit"));

@@ -27,7 +27,12 @@ async fn until_empty(shop: &Shop, list: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn old_orders_are_redacted_and_then_deleted_and_the_stock_adds_up() {
-    let ages = Retention { redact_after: Some(30 * DAY), delete_after: Some(90 * DAY), unshipped: true, ..Retention::default() };
+    let ages = Retention {
+        redact_after: Some(30 * DAY),
+        delete_after: Some(90 * DAY),
+        unshipped: true,
+        ..Retention::default()
+    };
     let (shop, receiver) = (start(ages).await, Receiver::willing().await);
     shop.stock("mug", 10).await;
     let endpoint =

@@ -203,7 +203,10 @@ async fn unshipped_order_without_money_needs_attention_until_it_is_closed_or_ack
     let ways = [("resolve", json!({"action": "close"})), ("cancel", json!({}))];
     for (action, body) in ways {
         for mut sale in given_back(&shop).await {
-            assert_eq!(sale.order["attention"], "the order was refunded or credited in full, but units are left to ship");
+            assert_eq!(
+                sale.order["attention"],
+                "the order was refunded or credited in full, but units are left to ship"
+            );
             assert_eq!(sale.order["actions"], json!(["acknowledge", "close"]), "{}", sale.order);
             sale.assert_in(&[]).await;
             let refunded = sale.order["refunded"].clone();

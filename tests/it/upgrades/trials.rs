@@ -92,5 +92,6 @@ async fn get(node: &Node, path: &str) -> Value {
 async fn send(node: &Node, request: http::request::Builder, body: Body) -> Value {
     let request = request.body(body).expect("a request");
     let response = crate::http::router(node.cluster.clone()).oneshot(request).await.expect("a response");
-    serde_json::from_slice(&axum::body::to_bytes(response.into_body(), usize::MAX).await.expect("a body")).expect("JSON")
+    serde_json::from_slice(&axum::body::to_bytes(response.into_body(), usize::MAX).await.expect("a body"))
+        .expect("JSON")
 }

@@ -93,7 +93,11 @@ async fn an_erasure_arrives_although_constraints_refuse_it() {
         "ALTER TABLE quorate.\"order\" ADD CHECK (data->>'customer_id' <> 'redacted');
          CREATE TABLE mine (id text REFERENCES quorate.document); INSERT INTO mine SELECT id FROM quorate.document",
     );
-    erase(node, &json!({"customer_id": "cus_1", "unshipped": true, "documents": [{"collection": "notes", "id": "referenced"}]})).await;
+    erase(
+        node,
+        &json!({"customer_id": "cus_1", "unshipped": true, "documents": [{"collection": "notes", "id": "referenced"}]}),
+    )
+    .await;
     once(&cluster, &postgres, &[]).await;
     assert!(!postgres.dump().contains("cus_1"));
     assert_eq!(postgres.sql("SELECT data FROM quorate.documents WHERE id = 'referenced'"), "null");

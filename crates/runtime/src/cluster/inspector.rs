@@ -75,7 +75,8 @@ impl<'a> Inspector<'a> {
     /// The inspectors of all registered types, in the order of their names.
     pub fn all(cluster: &'a Cluster) -> Vec<Self> {
         let types = cluster.node().registry().entity_types();
-        let mut all: Vec<_> = types.map(|known| Self { cluster, entity_type: known.name(), json: known.json() }).collect();
+        let mut all: Vec<_> =
+            types.map(|known| Self { cluster, entity_type: known.name(), json: known.json() }).collect();
         all.sort_by_key(|inspector| inspector.entity_type);
         all
     }
@@ -168,7 +169,8 @@ impl<'a> Inspector<'a> {
         }
         check_idempotency(options.idempotency.as_ref())?;
         let key = self.key(id)?;
-        let command = self.json.parse_command(json).map_err(|error| Unavailable::Invalid { detail: error.to_string() })?;
+        let command =
+            self.json.parse_command(json).map_err(|error| Unavailable::Invalid { detail: error.to_string() })?;
         let (router, timeout) = self.cluster.way().await?;
         let shard = router.group_of(&key)?.shard();
         let request = CommandRequest {

@@ -26,7 +26,11 @@ const COMMAND_BYTES_MAX: usize = 4 << 10;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum InspectorAsk {
     /// The ids of a type that follow `after`.
-    Ids { entity_type: String, after: String, limit: u32 },
+    Ids {
+        entity_type: String,
+        after: String,
+        limit: u32,
+    },
     Refusals(EntityKey),
     /// Every shard gets it, because each may have tells to the entity.
     Pending(EntityKey),

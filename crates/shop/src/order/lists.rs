@@ -89,6 +89,7 @@ impl OrderState {
     /// A refund at the gateway that takes the last money holds the order. If it is not held, staff have released it.
     /// Releases up to 0.1.5 did not hold an order for its own refunds, so those need a record.
     pub(super) fn is_refund_acknowledged(&self) -> bool {
-        self.books().is_refund_acknowledged || self.shipping.returns.iter().rfind(|back| back.amount > 0).is_some_and(|back| back.is_outside())
+        self.books().is_refund_acknowledged
+            || self.shipping.returns.iter().rfind(|back| back.amount > 0).is_some_and(|back| back.is_outside())
     }
 }

@@ -107,8 +107,12 @@ impl Saga<'_> {
             Notice::PaymentProcessing => self.payment_processing(),
             Notice::ConfirmationDue => self.confirmation_due(),
             Notice::ReservationDue => self.reservation_due(),
-            Notice::RefundSettled { refund_id, outcome } => self.guard_last_money(|saga| saga.refund_settled(&refund_id, outcome)),
-            Notice::RefundFailedLate { refund_id, reason } => self.guard_last_money(|saga| saga.refund_failed_late(refund_id, reason)),
+            Notice::RefundSettled { refund_id, outcome } => {
+                self.guard_last_money(|saga| saga.refund_settled(&refund_id, outcome))
+            }
+            Notice::RefundFailedLate { refund_id, reason } => {
+                self.guard_last_money(|saga| saga.refund_failed_late(refund_id, reason))
+            }
             Notice::RefundChanged { change, refunded } => self.refund_changed(change, refunded),
             Notice::DisputeChanged { attention } => self.dispute_changed(attention),
             Notice::DisputeLost { amount, refunded } => self.dispute_lost(amount, refunded),

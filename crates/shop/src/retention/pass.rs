@@ -134,7 +134,8 @@ impl Pass {
 
     async fn delete_order(&self, id: &str) -> Result<bool, Problem> {
         let payment = payment_id(id);
-        let is_busy = self.shard.look::<Order, _>(id, |state| Order::obstacle(state, self.unshipped).is_some())? == Some(true)
+        let is_busy = self.shard.look::<Order, _>(id, |state| Order::obstacle(state, self.unshipped).is_some())?
+            == Some(true)
             || self.shard.look::<Payment, _>(&payment, payment::State::may_be_deleted)? == Some(false);
         if is_busy || self.deliveries::<Payment>(&payment).await?.is_none() {
             return Ok(false);

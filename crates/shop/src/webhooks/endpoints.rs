@@ -276,7 +276,10 @@ impl Entity for Endpoints {
                 }
                 let guarded = guards.then(|| Event::Guarded { id: endpoint.id.clone() });
                 let gone = (is_gone && event.is_some()).then(|| Event::Gone { id: endpoint.id.clone() });
-                Decision::accept(event.into_iter().chain(guarded).chain(gone).collect(), Reply::Endpoint(Box::new(endpoint)))
+                Decision::accept(
+                    event.into_iter().chain(guarded).chain(gone).collect(),
+                    Reply::Endpoint(Box::new(endpoint)),
+                )
             }
         }
     }

@@ -318,7 +318,8 @@ pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Response, Problem>
     let consistency = only_consistency(&uri)?;
     let found = api.cluster.entity::<Endpoints>(ALL).state(consistency).await?;
     let suspended = Suspended::read(&api.cluster, consistency).await;
-    let data = found.state.endpoints.iter().map(|endpoint| suspended.view(endpoint).with_reason(&found.state)).collect();
+    let data =
+        found.state.endpoints.iter().map(|endpoint| suspended.view(endpoint).with_reason(&found.state)).collect();
     let mut response = axum::Json(List { data, has_more: false }).into_response();
     if consistency == Consistency::Local {
         response.headers_mut().insert(APPLIED_INDEX, HeaderValue::from(found.applied_index));

@@ -158,8 +158,9 @@ fn letters_push_out_only_those_of_their_own_pool_also_after_a_restart() {
     let mut state = state();
     let task = || quorate_entity::Task::new("mail", "t", Vec::<u8>::new());
     let job_fails = |state: &mut AppliedState| ask_for(state, Effect::dead_letter(task(), 1, "no"), 1);
-    let task_fails =
-        |state: &mut AppliedState| ask_for(state, Effect::TaskLetter { task: task(), attempts: 1, error: "no".into() }, 1);
+    let task_fails = |state: &mut AppliedState| {
+        ask_for(state, Effect::TaskLetter { task: task(), attempts: 1, error: "no".into() }, 1)
+    };
     let has = |state: &AppliedState, number| state.letter(number).expect("readable").is_some();
     let job = job_fails(&mut state);
     let tasks: Vec<u64> = (0..LETTERS_MAX).map(|_| task_fails(&mut state)).collect();
