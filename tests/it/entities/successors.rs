@@ -72,7 +72,7 @@ async fn is_stale(cluster: &Cluster, id: &str, version: u64) -> bool {
 
 async fn start(shards: u16) -> Cluster {
     crate::logs();
-    let builder = Cluster::in_memory(1).configure(|config| config.cluster.shards = shards);
+    let builder = Cluster::in_memory(1).configure(move |config| config.cluster.shards = shards);
     builder.entity::<Cart>().start().await.expect("it starts")
 }
 
