@@ -173,7 +173,7 @@ impl Node {
     /// Starts the node with extra arguments and environment variables.
     pub fn start(&self, arguments: &[&str], variables: &[(&str, &OsStr)]) {
         assert!(self.pid().is_none(), "{} is running already", self.name);
-        let mut command = match &self.through[..] {
+        let command = match &self.through[..] {
             [] => Command::new(&*BINARY),
             [program, before @ ..] => {
                 let mut command = Command::new(program);
@@ -181,8 +181,10 @@ impl Node {
                 command
             }
         };
+        // The test's variables come last, so that they can replace `NO_PROXY`.
+        let mut command = local::without_settings(command);
         command.envs(variables.iter().copied());
-        let started = self.process.start(local::without_settings(command), arguments);
+        let started = self.process.start(command, arguments);
         started.unwrap_or_else(|error| panic!("starting {}: {error}", self.name));
     }
 
