@@ -35,6 +35,9 @@ use utoipa::ToSchema;
 
 const LIMIT_DEFAULT: u64 = 20;
 
+/// The largest whole number that every JSON reader keeps exactly.
+const SEQUENCE_MAX: u64 = (1 << 53) - 1;
+
 pub fn routes() -> Routes {
     routes![types, ids, events, pending, send]
 }
@@ -198,7 +201,10 @@ pub async fn ids(
         ("type" = String, Path, description = "Entity type", example = "order"),
         ("id" = String, Path, description = "Entity id"),
         ("limit" = Option<u32>, Query, description = "Maximum number of events", minimum = 1, maximum = 100),
-        ("starting_after" = Option<u64>, Query, description = "The `sequence` of the last event that the client has seen"),
+        (
+            "starting_after" = Option<u64>, Query, minimum = 0, maximum = 9_007_199_254_740_991i64,
+            description = "The `sequence` of the last event that the client has seen"
+        ),
     ),
     responses(
         (status = 200, description = "A page of events", body = List<InspectedEvent>),
@@ -212,7 +218,7 @@ pub async fn events(
 ) -> Result<Json<List<InspectedEvent>>, Problem> {
     let mut params = Params::of(&uri)?;
     let limit = limit(&mut params)?;
-    let after = params.number("starting_after", 0..=u64::MAX)?.unwrap_or(0);
+    let after = params.number("starting_after", 0..=SEQUENCE_MAX)?.unwrap_or(0);
     params.finish()?;
     let id = entity_id(&entity_type, id)?;
     let page = Inspector::of(&api.cluster, &entity_type)?.events(&id, after, limit).await?;
