@@ -163,6 +163,7 @@ async fn units_that_are_sold_or_set_aside_are_never_offered_silently() {
     let warnings = "mug=committed mug=locations cup=committed pot=committed pot=negative";
     check(&[
         (shopify, ["mug=5 cup=7 pot=0", "", warnings, "jug=invalid-row"]),
+        ("Handle,SKU,Unavailable,Committed,Available,On hand\nm,mug,0,,3,8\n", ["mug=3", "", "mug=committed", ""]),
         ("Handle,SKU,Location,Available,On hand\nm,mug,A,3,8\n", ["", "", "", "mug=unclear-quantity"]),
         ("Handle,SKU,Location,Committed,Available\nm,mug,A,5,3\n", ["mug=3", "", "", ""]),
         ("SKU,Stock,Reserved\nmug,8,5\ncup,2,0\n", ["cup=2", "", "", "mug=unclear-quantity"]),

@@ -55,7 +55,8 @@ impl Excluded {
         let set_aside = part(self.set_aside)?;
         let mut units = part(self.sold)?.saturating_add(set_aside);
         // With both parts, the difference says nothing more, and staff may have typed a new quantity over the old one.
-        if self.sold.and(self.set_aside).is_none()
+        let is_given = |column: Option<usize>| column.is_some_and(|at| !row.cell(at).is_empty());
+        if !(is_given(self.sold) && is_given(self.set_aside))
             && let Some((all, available)) = self.difference
             && let (Ok(Some(all)), Ok(Some(available))) = (number(all), number(available))
         {
