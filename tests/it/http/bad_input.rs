@@ -180,7 +180,7 @@ async fn a_wrong_method_is_405_with_the_right_ones() {
     let answer = shop.send("POST", "/v1/inventory/mug").await_answer().await.is(405);
     let mut allowed: Vec<_> = answer.header("allow").split(',').map(str::trim).collect();
     allowed.sort_unstable();
-    assert_eq!(allowed, ["GET", "HEAD", "PATCH", "PUT"]);
+    assert_eq!(allowed, ["DELETE", "GET", "HEAD", "PATCH", "PUT"]);
     let refused = shop.get("/v1/reservations/res_1/commit").problem().await;
     assert_eq!(refused, refusal(405, "method-not-allowed", ""));
     assert_eq!(shop.get("/v1/reservations/res_1/commit").await_answer().await.header("allow"), "POST");

@@ -163,10 +163,8 @@ async fn removed_sku_leaves_lists_and_the_feed_and_begins_again_clean() {
     for method in ["GET", "DELETE"] {
         shop.send(method, path).await_answer().await.is(404);
     }
-    assert_eq!(
-        post(&shop, &format!("{sold}/returns"), &units("mug", 1)).await.is(200).body["returns"][0]["restocked"],
-        true
-    );
+    post(&shop, &format!("{sold}/returns"), &units("mug", 1)).await.is(200);
+    shop.wait_until(&sold, "the return has reached the stock", |order| order["returns"][0]["restocked"] == true).await;
     assert_eq!(shop.get("/v1/inventory").await_answer().await.is(200).body["data"], json!([]));
     assert!(!shop.get("/v1/inventory/export").await_answer().await.is(200).text.contains("mug"));
     let mut changes = Vec::new();

@@ -52,18 +52,16 @@ async fn ordinary_forms_of_a_table_give_the_same_rows() {
 #[tokio::test(flavor = "multi_thread")]
 async fn exports_of_other_shops_import_and_name_what_they_skip() {
     let shop = Shop::start(1).await;
-    let inventory = "m,M,mug,,,A,1,2,\nm,M,mug,,,B,1,9,3\nc,C,cup,,,A,not stocked,not stocked,\nx,X,,,,A,1,1,\n";
+    let inventory = "Handle,Title,SKU,HS Code,COO,Location,Committed (not editable),Available (not editable),\
+                     On hand (current),On hand (new)\n\
+                     m,M,mug,,,A,1,1,2,\nm,M,mug,,,B,8,1,9,12\nc,C,cup,,,A,not stocked,not stocked,not stocked,\n\
+                     x,X,,,,A,0,1,1,\n";
     let products = "Handle,Body (HTML),Variant SKU,Variant Inventory Tracker,Variant Inventory Qty\n\
                     m,\"<p>a,\nb</p>\",'007,shopify,5\nm,,,,\ng,,gift,,0\n";
     let available = "Handle,SKU,HS Code,COO,Berlin,Paris,Rome\nm,mug,,,2,not stocked,3\n";
     let woo = "ID,Type,SKU,In stock?,Stock\n1,simple,mug,1,'-2\n2,simple,song,1,\n3,variation,tee,1,parent\n";
     for (file, created, skipped, warnings) in [
-        (
-            format!("{SHOPIFY}{inventory}").as_str(),
-            "mug=5",
-            "cup=not-tracked =no-sku",
-            "mug=committed mug=committed mug=locations",
-        ),
+        (inventory, "mug=5", "cup=not-tracked =no-sku", "mug=committed mug=committed mug=locations"),
         (products, "007=5", "=no-sku gift=not-tracked", ""),
         (available, "mug=5", "", "=locations"),
         ("sku,qty,location\nx,5,A\nx,6,B\nx,11,Total\n", "x=11", "x=total", "x=locations"),
