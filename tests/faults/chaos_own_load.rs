@@ -2,12 +2,13 @@
 
 use crate::{
     chaos::{report, verdict},
-    harness::{PATIENCE, quorate, shared_turn, wait_until},
+    harness::{BINARY, PATIENCE, quorate, shared_turn, wait_until},
 };
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::{
     fs,
+    os::unix::fs::PermissionsExt as _,
     path::Path,
     process::{Command, Stdio},
 };
@@ -40,6 +41,59 @@ fn violation<'a>(report: &'a Value, invariant: &str) -> &'a str {
 fn running(dir: &Path) -> Vec<bool> {
     let runs = |pid: &str| fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "));
     fs::read_to_string(dir.join("pids")).unwrap_or_default().lines().map(runs).collect()
+}
+
+/// Writes a program that appends the node's name and its own to the file `starts`, and then runs `script`.
+fn write_build(dir: &Path, name: &str, script: &str) {
+    let path = dir.join(name);
+    fs::write(&path, format!("#!/bin/sh\necho $3 {name} >> starts\n{script}\n")).expect("written");
+    fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("executable");
+}
+
+#[tokio::test]
+async fn next_build_is_deployed_taken_back_and_rolled_out_before_the_check() {
+    let dir = tempfile::tempdir().expect("a directory");
+    for name in ["first", "next"] {
+        write_build(dir.path(), name, &format!("exec '{}' \"$@\"", *BINARY));
+    }
+    let plan = "[[fault]]\nat = \"3s\"\nlasts = \"100ms\"\nkind = \"kill-all\"\n";
+    let load = format!("while true; do {WRITE} -m 2; sleep 0.2; done");
+    let arguments = ["--binary", "first", "--next-binary", "next", "--load", &load, "--check", "cp starts checked"];
+    let (code, said) = ended(chaos(dir.path(), plan, &arguments)).await;
+    assert_eq!(code, Some(0), "{said}");
+
+    let starts = fs::read_to_string(dir.path().join("checked")).expect("the starts before the check");
+    let mut builds = ["n1 ", "n2 ", "n3 "].map(|node| {
+        let mut builds: Vec<&str> = starts.lines().filter_map(|line| line.strip_prefix(node)).collect();
+        // The kill starts each node again with the build that it has.
+        builds.dedup();
+        builds.join(" ")
+    });
+    builds.sort();
+    assert_eq!(builds, ["first next", "first next", "first next first next"], "{starts}");
+    assert_eq!(starts.lines().count(), 3 + 5 + 3, "{starts}");
+    let report = report(dir.path());
+    assert_eq!(verdict(&report, "rollout-completes")["checked"], 1);
+    assert_eq!(report["faults"].to_string().matches(" build on n").count(), 5);
+    assert!(said.contains("--binary first --next-binary next"), "{said}");
+}
+
+#[tokio::test]
+async fn next_build_that_does_not_start_fails_the_run_with_its_error() {
+    let dir = tempfile::tempdir().expect("a directory");
+    for (path, problem) in [("missing", "there is no such file"), ("plan.toml", "the file is not executable")] {
+        let (code, said) = ended(chaos(dir.path(), "", &["--faults", "kill", "--next-binary", path])).await;
+        assert_eq!(code, Some(2), "{said}");
+        assert!(said.contains(&format!("--next-binary {path}: {problem}")), "{said}");
+    }
+
+    write_build(dir.path(), "next", "echo 'error: raise STATE_VERSION' >&2; exit 1");
+    let (code, said) = ended(chaos(dir.path(), "faults = []\nnext_binary = \"next\"", &["--load", WRITE])).await;
+    assert_eq!(code, Some(1), "{said}");
+    assert!(said.contains("did not pass: violated: rollout-completes: canary: next build on n"), "{said}");
+    let report = report(dir.path());
+    assert!(violation(&report, "rollout-completes").ends_with("error: raise STATE_VERSION"), "{said}");
+    assert_eq!(violation(&report, "heals"), "none");
 }
 
 #[tokio::test]

@@ -13,6 +13,7 @@
 //! Invariant: the processes and the directory are removed with it, unless the directory is kept.
 
 use super::{fault::Kind, local, network::Place, plan::Plan, suspended_clock::SuspendedClock};
+use parking_lot::Mutex;
 use quorate_client::node::Response;
 use serde_json::Value;
 use std::{
@@ -44,7 +45,8 @@ pub struct Node {
     pub other_place: Place,
     is_moved: AtomicBool,
     nodes: u16,
-    binary: PathBuf,
+    /// The program of its next start.
+    binary: Mutex<PathBuf>,
     /// Stands still while the node is suspended. An error is the reason why it cannot.
     pub clock: Result<SuspendedClock, String>,
     /// Set while a fault may end the process, so that its end is not a violation.
@@ -161,7 +163,7 @@ impl Cluster {
     pub fn stranger(&self, like: &Node, number: u64) -> io::Result<Node> {
         let port = like.place.listen.port();
         let [listen, http] = [STRANGER, STRANGER_HTTP].map(|role| SocketAddrV4::new(host(role, like.number), port));
-        let mut stranger = Node::new(like.number, like.nodes, port, self.dir(), &like.binary);
+        let mut stranger = Node::new(like.number, like.nodes, port, self.dir(), &like.binary());
         stranger.process = local::Node::new(&like.name, self.dir().join(format!("stranger-{number}")), listen, http);
         stranger.process.options.clone_from(&like.options);
         stranger.stand_alone_at(listen);
@@ -235,7 +237,7 @@ impl Node {
             other_place: Place { listen: address(OTHER_LISTEN), proxied: address(OTHER_PROXIED) },
             is_moved: AtomicBool::new(false),
             nodes,
-            binary: binary.to_owned(),
+            binary: Mutex::new(binary.to_owned()),
             clock: Err("it is not planned".into()),
             meddled_with: AtomicBool::new(false),
             busy: tokio::sync::Mutex::new(()),
@@ -244,6 +246,16 @@ impl Node {
 
     pub fn current_place(&self) -> Place {
         if self.is_moved.load(Ordering::Relaxed) { self.other_place } else { self.place }
+    }
+
+    /// The program that the node was last given.
+    pub fn binary(&self) -> PathBuf {
+        self.binary.lock().clone()
+    }
+
+    /// From its next start on, the node runs this program. Returns the previous one.
+    pub fn replace_binary(&self, binary: PathBuf) -> PathBuf {
+        std::mem::replace(&mut *self.binary.lock(), binary)
     }
 
     /// From its next start on, the node listens at this address and is its own only seed.
@@ -258,7 +270,7 @@ impl Node {
     /// # Errors
     /// The process cannot be started.
     pub fn start(&self, more: &[&str]) -> io::Result<()> {
-        self.start_as(local::command(&self.binary, self.nodes.into()), more)
+        self.start_as(local::command(self.binary(), self.nodes.into()), more)
     }
 
     /// Starts the process with a limit on its open files.
@@ -267,7 +279,7 @@ impl Node {
     /// The process cannot be started.
     pub fn start_with_open_files(&self, limit: u32) -> io::Result<()> {
         let mut shell = local::command("sh", self.nodes.into());
-        shell.args(["-c", "ulimit -n \"$0\" && exec \"$@\"", &limit.to_string()]).arg(&self.binary);
+        shell.args(["-c", "ulimit -n \"$0\" && exec \"$@\"", &limit.to_string()]).arg(self.binary());
         self.start_as(shell, &[])
     }
 

@@ -18,6 +18,7 @@
 //! | `suspended_clock` | a monotonic clock that stands still while its process is stopped |
 //! | `load`, `history`, `check`, `verdict` | the client load, its recorded history, and the checks of that history |
 //! | `growth`, `layouts` | the planned moves to more shards, and the sets of shards before and after them |
+//! | `rollout` | the planned deploys of a second build |
 //! | `feed` | a consumer that follows the feed of changes through the faults |
 //! | `work` | a light load of tasks, workflows and documents |
 //! | `refused` | the writes whose answer said that nothing happened, and their lookup after the run |
@@ -51,6 +52,7 @@ pub mod progress;
 mod quiet;
 mod refused;
 pub mod report;
+pub mod rollout;
 mod run;
 pub mod scenario;
 pub mod schedule;

@@ -5,6 +5,7 @@ mod combined;
 mod growth;
 mod overloads;
 mod own_load;
+mod rollout;
 mod scripts;
 
 use super::{
@@ -25,6 +26,7 @@ use super::{
     progress::{News, Progress},
     quiet,
     report::{self, FaultRecord, Report, System, Totals},
+    rollout::Rollout,
     schedule::Event,
     timeline::{self, Timeline},
     verdict::Verdict,
@@ -77,6 +79,8 @@ pub struct Extras {
     pub overloads: Vec<Overload>,
     /// The user's load, worker and check.
     pub commands: Commands,
+    /// The deploys of a second build, between the faults of the plan.
+    pub rollout: Option<Rollout>,
 }
 
 /// The reasons why a run ended without a verdict.
@@ -110,8 +114,9 @@ pub async fn run_with(settings: Settings, extras: Extras) -> Result<(Report, His
         None => Box::pin(run.with_built_in_load()).await?,
     };
     let Observations { history, totals, timeline, moves, verdicts: of_load } = observations;
-    // The first violation is the reason that the run gives. A command that has failed often explains the others.
-    let mut verdicts = run.scripts.finish().await;
+    // The first violation is the reason that the run gives. A failed deploy or command often explains the others.
+    let mut verdicts = Vec::from_iter(run.rollout_verdict.lock().take());
+    verdicts.extend(run.scripts.finish().await);
     verdicts.extend(run.own_verdicts());
     verdicts.extend(of_load);
     let mut overloaded = std::mem::take(&mut *run.overloaded.lock());
@@ -146,6 +151,8 @@ struct Run {
     overloads: Vec<Overload>,
     overloaded: Mutex<overloads::Overloaded>,
     worker_kills: Vec<WorkerKill>,
+    rollout: Option<Rollout>,
+    rollout_verdict: Mutex<Option<Verdict>>,
     scripts: Scripts,
     cluster: Cluster,
     network: Network,
@@ -153,7 +160,7 @@ struct Run {
     gateway: Option<Gateway>,
     /// One permit for each node that may be down while every shard keeps a majority.
     spare: Semaphore,
-    /// Held for writing by a fault that runs alone, and for reading by all others.
+    /// Held for writing by a deploy or a fault that runs alone, and for reading by all other faults.
     alone: RwLock<()>,
     own: Mutex<Own>,
     records: Mutex<Vec<FaultRecord>>,
@@ -210,7 +217,7 @@ impl Own {
 
 impl Run {
     async fn start(settings: Settings, extras: Extras) -> Result<Self, Error> {
-        let Extras { combined, binary, moves, overloads, mut commands } = extras;
+        let Extras { combined, binary, moves, overloads, mut commands, rollout } = extras;
         let environment = |error: std::io::Error| Error::Environment(error.to_string());
         let gateway = match commands.load {
             Some(_) => None,
@@ -257,6 +264,8 @@ impl Run {
             overloads,
             overloaded: Mutex::default(),
             worker_kills: std::mem::take(&mut commands.worker_kills),
+            rollout,
+            rollout_verdict: Mutex::default(),
             scripts: Scripts::new(commands, &cluster),
             cluster,
             network,
@@ -332,7 +341,12 @@ impl Run {
         let faults = async {
             warm_up.await;
             let ends = Instant::now() + self.settings.plan.duration;
-            tokio::join!(self.clone().timed_faults(started), self.run_overloads(started), self.kill_workers(started));
+            tokio::join!(
+                self.clone().timed_faults(started),
+                self.run_overloads(started),
+                self.kill_workers(started),
+                self.roll_out(started),
+            );
             self.combined_faults(started).await;
             healed.cancel();
             self.is_due(ends.into()).await;

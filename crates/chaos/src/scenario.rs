@@ -1,8 +1,10 @@
-//! A plan together with its combined faults, its overloads, its moves to more shards and the user's commands.
+//! A plan together with its combined faults, its overloads, its moves to more shards, its deploys and the user's
+//! commands.
 //!
 //! ```text
 //! the plan's faults, at their times ─▶ the combined faults, one after the other
 //! beside the plan's faults: the overloads, one after the other, and the kills of the worker
+//! between the plan's faults: the deploys of the next build
 //! meanwhile: the moves, one after the other
 //! ```
 //!
@@ -15,11 +17,15 @@ use crate::{
     growth::{self, Move},
     overload::{self, Overload, WantedOverload},
     plan::{self, AnyEvent, Plan, Wanted},
+    rollout::Rollout,
     schedule::Event,
 };
 use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use serde::Deserialize;
-use std::{path::Path, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 /// The usual time of a combined fault. It decides how many of them are drawn for a duration.
 const COMBINATION_TAKES: Duration = Duration::from_secs(15);
@@ -37,6 +43,8 @@ pub struct Scenario {
     pub overloads: Vec<Overload>,
     /// The user's load, worker and check.
     pub commands: Commands,
+    /// The deploys of a second build, between the plan's faults.
+    pub rollout: Option<Rollout>,
 }
 
 /// Like [`Wanted`], with combined faults, overloads, moves and commands.
@@ -58,6 +66,7 @@ pub struct WantedScenario {
     /// Its kills of the worker are an explicit list, instead of `kills`.
     commands: Commands,
     kills: Kills,
+    next_binary: Option<PathBuf>,
 }
 
 /// The place of `kill-worker` in the list of kinds.
@@ -90,6 +99,7 @@ struct File {
     load: Option<String>,
     worker: Option<String>,
     check: Option<String>,
+    next_binary: Option<PathBuf>,
 }
 
 /// A name in a list of faults.
@@ -114,9 +124,11 @@ impl Scenario {
         let kills = self.commands.worker_kills.iter().map(|one| {
             format!("  {:>7.1} s  for {:>5.1} s  {KILL_WORKER}\n", one.at.as_secs_f64(), one.lasts.as_secs_f64())
         });
+        let deploys = self.rollout.iter().flat_map(Rollout::deploys);
+        let deploys = deploys.map(|one| format!("  {:>7.1} s  {:11}  {one}\n", one.at.as_secs_f64(), ""));
         let plan =
             if self.commands.load.is_some() { self.plan.render_with_load("your load") } else { self.plan.render() };
-        plan + &overloads.chain(kills).chain(lines).chain(moves).collect::<String>()
+        plan + &overloads.chain(kills).chain(deploys).chain(lines).chain(moves).collect::<String>()
     }
 }
 
@@ -150,6 +162,12 @@ impl WantedScenario {
         Self { commands: commands.or(self.commands), ..self }
     }
 
+    /// Sets the program of a second build, which the run deploys.
+    #[must_use]
+    pub fn with_next_binary(self, next_binary: Option<PathBuf>) -> Self {
+        Self { next_binary, ..self }
+    }
+
     /// Fills missing options from `other`.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
@@ -162,6 +180,7 @@ impl WantedScenario {
             overloads: if self.overloads.is_empty() { other.overloads } else { self.overloads },
             commands: self.commands.or(other.commands),
             kills: if self.timed.faults.is_some() { self.kills } else { other.kills },
+            next_binary: self.next_binary.or(other.next_binary),
             timed: self.timed.or(other.timed),
         }
     }
@@ -171,8 +190,18 @@ impl WantedScenario {
     /// # Errors
     /// One line that names the invalid option and the fix.
     pub fn decide(self, seed: u64) -> Result<Scenario, String> {
-        let Self { mut timed, phases, mut combined, shards, moves, draws_overloads, overloads, mut commands, kills } =
-            self;
+        let Self {
+            mut timed,
+            phases,
+            mut combined,
+            shards,
+            moves,
+            draws_overloads,
+            overloads,
+            mut commands,
+            kills,
+            next_binary,
+        } = self;
         if !combined.is_empty() && !phases.is_empty() {
             return Err("`faults` names combined faults, and `[[combined]]` is given; leave one of them out".into());
         }
@@ -211,7 +240,8 @@ impl WantedScenario {
             commands.worker_kills = commands::draw_kills(&plan);
         }
         let commands = commands.checked(&plan)?;
-        Ok(Scenario { plan, combined, moves, overloads, commands })
+        let rollout = next_binary.map(|binary| Rollout::draw(binary, &plan));
+        Ok(Scenario { plan, combined, moves, overloads, commands, rollout })
     }
 
     fn with_kinds(mut self, kinds: Vec<AnyKind>) -> Self {
@@ -248,8 +278,8 @@ impl From<File> for WantedScenario {
                 AnyEvent::Worker(kill) => commands.worker_kills.push(kill),
             }
         }
-        let File { combined, shards, grow: moves, overload: overloads, .. } = file;
-        let wanted = Self { timed, combined, shards, moves, overloads, commands, ..Self::default() };
+        let File { combined, shards, grow: moves, overload: overloads, next_binary, .. } = file;
+        let wanted = Self { timed, combined, shards, moves, overloads, commands, next_binary, ..Self::default() };
         match faults {
             Some(kinds) => wanted.with_kinds(kinds),
             None => wanted,

@@ -13,6 +13,7 @@ the same schedule.
   quorate chaos --faults all --duration 3m --nodes 5
   quorate chaos --plan cluster-config/chaos/disks.toml
   quorate chaos --load ./load.sh --worker ./worker.sh --check ./check.sh
+  quorate chaos --binary ./app-v1 --next-binary ./app-v2 --load ./load.sh --check ./check.sh
 A shell runs your commands, with the addresses of all nodes in QUORATE_URL, separated by commas.
 Faults: kill kill-owner kill-all pause suspend partition partition-one-way partition-partial loss
   delay reorder duplicate reset slow-disk full-disk nearly-full-disk failed-fsync torn-write
@@ -57,6 +58,9 @@ pub(in crate::cli) struct Chaos {
     /// The program that the nodes run, such as another build [default: this one]
     #[arg(long, value_name = "FILE")]
     pub binary: Option<PathBuf>,
+    /// A second build: the run deploys it on one node, takes it back, and then rolls it out to all nodes
+    #[arg(long, value_name = "FILE")]
+    pub next_binary: Option<PathBuf>,
     /// Directory for report.json, report.html and the history
     #[arg(long, value_name = "DIR", default_value = "./chaos-report")]
     pub report: PathBuf,

@@ -19,6 +19,7 @@ use quorate_chaos::{
 use quorate_telemetry::__private::program;
 use rand::RngExt as _;
 use std::{
+    os::unix::fs::PermissionsExt as _,
     path::Path,
     sync::Arc,
     time::{Duration, Instant},
@@ -45,11 +46,25 @@ pub(super) fn begin(args: &args::Chaos) -> Result<Begun, Failure> {
     }
     // Check the plan first, so that an invalid plan is the only error reported.
     let scenario = scenario(args)?;
-    if let Some(binary) = args.binary.as_ref().filter(|binary| !binary.is_file()) {
-        return Err(Failure::usage(format!("--binary {}: there is no such file", binary.display())));
+    if let Some(binary) = &args.binary {
+        check_program("--binary", binary)?;
+    }
+    if let Some(rollout) = &scenario.rollout {
+        let source = if args.next_binary.is_some() { "--next-binary" } else { "`next_binary` =" };
+        check_program(source, &rollout.next_binary)?;
     }
     let way = way(args, &scenario.commands)?;
     Ok(Begun { scenario, way })
+}
+
+/// `source` is the flag or the key that names the program.
+fn check_program(source: &str, path: &Path) -> Result<(), Failure> {
+    let problem = match path.metadata() {
+        Ok(file) if file.is_file() && file.permissions().mode() & 0o111 != 0 => return Ok(()),
+        Ok(file) if file.is_file() => "the file is not executable",
+        _ => "there is no such file",
+    };
+    Err(Failure::usage(format!("{source} {}: {problem}", path.display())))
 }
 
 fn way(args: &args::Chaos, commands: &Commands) -> Result<Way, Failure> {
@@ -80,13 +95,17 @@ pub(super) async fn run(args: args::Chaos, begun: Begun) -> Result<(), Failure> 
     let Begun { scenario, way } = begun;
     output::answer(&scenario.render())?;
     let command = command(&args, &scenario, &way);
-    let Scenario { plan, combined, moves, overloads, commands, .. } = scenario;
+    let Scenario { plan, combined, moves, overloads, commands, rollout, .. } = scenario;
     let mut extras = Extras::default();
     extras.moves = moves;
     extras.overloads = overloads;
     extras.commands = commands;
     // A bare file name would be searched in `PATH`.
     (extras.combined, extras.binary) = (combined, args.binary.as_ref().map(|binary| Path::new(".").join(binary)));
+    extras.rollout = rollout;
+    if let Some(rollout) = &mut extras.rollout {
+        rollout.next_binary = Path::new(".").join(&rollout.next_binary);
+    }
     let settings =
         Settings { command, plan, way, workloads: Workload::ALL.to_vec(), keep_evidence: true, news: teller() };
     let ended = tokio::select! {
@@ -120,6 +139,7 @@ fn scenario(args: &args::Chaos) -> Result<Scenario, Failure> {
     commands.load = args.load.clone();
     commands.worker = args.worker.clone();
     commands.check = args.check.clone();
+    let flags = flags.with_next_binary(args.next_binary.clone());
     // A small seed is easy to pass on.
     flags.with_commands(commands).or(file).decide(rand::rng().random_range(1..1_000_000)).map_err(Failure::usage)
 }
@@ -135,8 +155,10 @@ fn command(args: &args::Chaos, scenario: &Scenario, way: &Way) -> String {
     if let Some(faults) = &args.faults {
         words.push(format!("--faults {}", quoted(faults)));
     }
-    if let Some(binary) = &args.binary {
-        words.push(format!("--binary {}", quoted(&binary.to_string_lossy())));
+    for (flag, binary) in [("--binary", &args.binary), ("--next-binary", &args.next_binary)] {
+        if let Some(binary) = binary {
+            words.push(format!("{flag} {}", quoted(&binary.to_string_lossy())));
+        }
     }
     for (flag, command) in [("--load", &args.load), ("--worker", &args.worker), ("--check", &args.check)] {
         if let Some(command) = command {

@@ -18,7 +18,7 @@ pub mod flood;
 mod journal;
 mod members;
 mod network;
-mod process;
+pub mod process;
 
 use super::{
     cluster::{Cluster, Node},

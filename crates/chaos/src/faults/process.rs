@@ -1,8 +1,12 @@
 //! Faults caused by signals to a node's process.
 
 use super::{Stage, Trouble};
+use crate::cluster::Node;
 use rustix::process::Signal;
-use std::time::{Duration, Instant};
+use std::{
+    path::PathBuf,
+    time::{Duration, Instant},
+};
 
 /// Time for a node to drain. It is longer than the node's own limit.
 const DRAIN_MAX: Duration = Duration::from_secs(75);
@@ -65,16 +69,29 @@ pub async fn rolling_restart(stage: &Stage<'_>) -> Result<(), Trouble> {
     let nodes = stage.cluster.nodes();
     for node in nodes {
         let node = stage.take(node.number).await;
-        node.signal(Signal::TERM);
-        let status = node.ended_within(DRAIN_MAX).await.map_err(Trouble::NotHealed)?;
-        if !status.success() {
-            let how = crate::local::describe(status);
-            return Err(Trouble::Unexpected(format!("{} {how} after SIGTERM: {}", node.name, node.last_words())));
-        }
+        drain(&node).await?;
         stage.bring_back(&node).await?;
     }
     stage.healed();
     Ok(())
+}
+
+/// Restarts a node with another build. If that fails, the node gets its previous build back, so that the run can check
+/// the cluster.
+pub async fn deploy(stage: &Stage<'_>, node: u16, binary: PathBuf) -> Result<(), Trouble> {
+    let node = stage.take(node).await;
+    stage.begun();
+    drain(&node).await?;
+    let previous = node.replace_binary(binary);
+    let outcome = stage.bring_back(&node).await;
+    if outcome.is_err() {
+        node.kill9();
+        node.replace_binary(previous);
+        // The first error is the one to report. The check `heals` notices a node that stays down.
+        let _ = stage.bring_back(&node).await;
+    }
+    stage.healed();
+    outcome
 }
 
 pub async fn restart_loop(stage: &Stage<'_>, node: u16, times: u16) -> Result<(), Trouble> {
@@ -89,5 +106,16 @@ pub async fn restart_loop(stage: &Stage<'_>, node: u16, times: u16) -> Result<()
         stage.bring_back(&node).await?;
     }
     stage.healed();
+    Ok(())
+}
+
+/// Stops a node with SIGTERM. It must end with exit code 0.
+async fn drain(node: &Node) -> Result<(), Trouble> {
+    node.signal(Signal::TERM);
+    let status = node.ended_within(DRAIN_MAX).await.map_err(Trouble::NotHealed)?;
+    if !status.success() {
+        let how = crate::local::describe(status);
+        return Err(Trouble::Unexpected(format!("{} {how} after SIGTERM: {}", node.name, node.last_words())));
+    }
     Ok(())
 }
