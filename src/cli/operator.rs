@@ -1,6 +1,7 @@
 //! Commands that send requests to a running node.
 
 pub(super) mod endpoints;
+mod rollout;
 mod schedules;
 mod upkeep;
 
@@ -65,6 +66,12 @@ pub(super) async fn status(args: &Operator) -> Result<(), Failure> {
         }
         (0, 0) if answer["violations"].as_u64() > Some(0) => {
             return Err(Failure::operation("invariants are broken: see /admin/v1/violations and the log"));
+        }
+        (0, 0) if count("unreadable") > 0 => {
+            return Err(Failure::operation(
+                "owners cannot read some stored events, timers or tells: finish the rollout, or deploy a build that \
+                 reads them (docs/rust/versions.md)",
+            ));
         }
         (0, 0) if answer["phase"] != "ready" => {
             let phase = text(&answer["phase"]);
@@ -241,6 +248,7 @@ fn render_status(status: &Value) -> String {
     let suspended = list(&status["suspended_webhook_endpoints"]).iter();
     let suspended = suspended.map(|endpoint| ("SUSPENDED WEBHOOK", endpoints::render(endpoint)));
     rows.into_iter()
+        .chain(rollout::rows(status))
         .chain(settings)
         .chain(unaccepted)
         .chain(suspended)

@@ -9,6 +9,7 @@ mod latch;
 mod lost_placement;
 mod nodes;
 mod panics;
+pub mod rollouts;
 mod slow_code;
 pub mod successors;
 mod upgrades;

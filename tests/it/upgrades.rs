@@ -56,6 +56,7 @@ async fn takes_effect(feature: Feature, last: &Node) -> bool {
         Feature::GoneEndpoints => trials::gone_endpoint_is_disabled(last).await,
         Feature::AcknowledgedRefunds => trials::acknowledged_order_is_to_ship(last).await,
         Feature::Inspector => crate::http::inspector::rejected_tell_is_recorded(&last.cluster).await,
+        Feature::Rollouts => crate::entities::rollouts::declared(&last.cluster).await > 0,
         Feature::GuardedWebhooks => new_endpoint_is_guarded(last).await,
     }
 }

@@ -7,7 +7,7 @@ mod leaves;
 mod text;
 
 pub use fingerprint::fingerprint;
-pub use leaves::contains;
+pub use leaves::{Loss, contains, loss};
 pub use text::text;
 
 use crate::{Entity, codec};

@@ -91,6 +91,9 @@ pub trait Entity: Sized + Send + Sync + 'static {
     /// Only for Quorate's own types. The inspector then sends the type no commands, because they would bypass a guard.
     #[doc(hidden)]
     const IS_INTERNAL: bool = false;
+    /// Only for Quorate's own types. Their new forms wait for a protocol version, so rollouts of apps leave them out.
+    #[doc(hidden)]
+    const IS_BUILT_IN: bool = false;
 
     /// The result of applying all events. The default value is the state before the first event.
     type State: Default + Clone + Serialize + DeserializeOwned + Send + Sync + 'static;

@@ -118,6 +118,7 @@ pub enum Rejection {
 
 impl Entity for Erasure {
     const TYPE: &'static str = "quorate_erasure";
+    const IS_BUILT_IN: bool = true;
     const LISTS_VERSION: u16 = 1;
 
     type State = State;

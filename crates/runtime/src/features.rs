@@ -47,6 +47,7 @@ features! {
     AcknowledgedRefunds = 7, "the record that staff ship an order in spite of its refund";
     Retirement = 7, "the end of an erased entity's timers and versions";
     Inspector = 7, "the inspector of entities";
+    Rollouts = 7, "the record of an app's builds";
     GuardedWebhooks = 7, "the check of each address that a webhook dials";
 }
 

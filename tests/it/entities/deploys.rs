@@ -146,9 +146,10 @@ async fn old_node_answers_rightly_or_says_that_it_is_too_old() {
     let mut nodes = Nodes::start(3, build::<Second>).await;
     let owner = nodes.owner().expect("an owner");
     let other = (owner + 1) % 3;
+    nodes.node(owner).entity::<Second>("a").ask(4u64).await.expect("it closes the way back");
     nodes.restart(other, build::<Meter>).await;
     let meter = nodes.node(other).entity::<Meter>("a");
-    meter.ask(10u64).await.expect("the new owner decides");
+    meter.ask(6u64).await.expect("the new owner decides");
     assert_too_old(meter.state(Consistency::Linearizable).await.map(drop));
     assert_too_old(meter.history(0, 10, Consistency::Linearizable).await.map(drop));
     assert_too_old(list::<Meter>(nodes.node(other), Consistency::Linearizable).await);

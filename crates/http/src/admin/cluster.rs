@@ -27,7 +27,10 @@ use axum::{
 use quorate_entity::{EntityKey, GroupId, NodeId, ShardId};
 use quorate_runtime::{
     Cluster,
-    cluster::{Consistency, CutLink, EntityStatus, MemberStatus, NodeStatus, RemoveError, ShardStatus},
+    cluster::{
+        Consistency, CutLink, EntityStatus, MemberStatus, NodeStatus, RemoveError, ShardStatus,
+        rollout::{self, Rollout, Unreadable, UnreadablePart},
+    },
 };
 use quorate_telemetry::__private::program;
 use serde::Serialize;
@@ -66,6 +69,28 @@ pub struct StatusWithLinks {
     /// With `?lag=true`: the replicas that lag, on all nodes that this node reaches.
     #[serde(skip_serializing_if = "Option::is_none")]
     lagging_replicas: Option<Vec<LaggingReplica>>,
+    /// No value if all members run the same build of the app.
+    rollout: Option<Rollout>,
+    /// With `?lag=true`: some of the events, timers and tells that owners have needed, and cannot read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unreadable: Option<Vec<UnreadableValue>>,
+}
+
+/// A stored value that the build of an owner cannot read.
+#[derive(Serialize, ToSchema)]
+pub struct UnreadableValue {
+    /// The entity with the event, or the receiver of the timer or tell.
+    #[schema(example = "seller/ada")]
+    entity: String,
+    #[schema(inline)]
+    what: UnreadablePart,
+    error: String,
+}
+
+impl From<Unreadable> for UnreadableValue {
+    fn from(Unreadable { entity, what, error }: Unreadable) -> Self {
+        Self { entity: entity.to_string(), what, error }
+    }
 }
 
 /// A voting replica that needs more than a second to apply what another replica of its shard has applied.
@@ -92,7 +117,7 @@ pub struct DifferingSetting {
 /// Read the status of this node.
 #[utoipa::path(
     get, operation_id = "read_status", path = "/admin/v1/status", tag = "administration",
-    params(("lag" = Option<bool>, Query, description = "Also find the replicas that lag, and read the latest outcomes of backups, which can take a few seconds")),
+    params(("lag" = Option<bool>, Query, description = "Also find the replicas that lag and the values that owners cannot read, and read the latest outcomes of backups, which can take a few seconds")),
     responses((status = 200, description = "This node", body = StatusWithLinks))
 )]
 pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithLinks>, Problem> {
@@ -100,11 +125,12 @@ pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithL
     let wants_lag = params.flag("lag")?;
     params.finish()?;
     let cluster = &api.cluster;
-    let (lagging_replicas, upkeep) = if wants_lag {
-        let (lagging, upkeep) = tokio::join!(lagging_replicas(cluster), cluster.latest_upkeep());
-        (Some(lagging), upkeep)
+    let (lagging_replicas, unreadable, upkeep) = if wants_lag {
+        let (lagging, unreadable, upkeep) =
+            tokio::join!(lagging_replicas(cluster), rollout::unreadable(cluster), cluster.latest_upkeep());
+        (Some(lagging), Some(unreadable.into_iter().map(UnreadableValue::from).collect()), upkeep)
     } else {
-        (None, cluster.upkeep())
+        (None, None, cluster.upkeep())
     };
     let now_ms = cluster.now_ms();
     let certificates: Vec<_> = upkeep.certificates.iter().map(|one| MemberCertificate::of(one, now_ms)).collect();
@@ -134,6 +160,8 @@ pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithL
         certificates,
         backups,
         lagging_replicas,
+        rollout: rollout::rollout(cluster),
+        unreadable,
     }))
 }
 

@@ -11,7 +11,7 @@
 mod moves;
 
 use super::{
-    Incarnation, Layouts, Member, Move, MoveStep, Placement, Start,
+    Builds, DeclaredBuild, Incarnation, Layouts, Member, Move, MoveStep, Placement, Start,
     agreements::{Agreements, Declaration},
     plan,
     restored_settings::{RestoredChange, ShortFingerprints},
@@ -80,6 +80,8 @@ pub struct Later {
     pub unaccepted: ShortFingerprints,
     #[serde(default, skip_serializing_if = "Upkeep::is_empty")]
     pub upkeep: Arc<Upkeep>,
+    #[serde(default, skip_serializing_if = "Builds::is_empty")]
+    pub builds: Arc<Builds>,
 }
 
 impl Catalog {
@@ -151,6 +153,8 @@ pub enum Command {
     },
     ChangeRestored(RestoredChange),
     Report(Report),
+    /// The build of the app that a member runs. It needs `Feature::Rollouts`.
+    DeclareBuild(NodeId, DeclaredBuild),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -196,6 +200,7 @@ pub enum Event {
     ProtocolRaised(u16),
     RestoredChanged(RestoredChange),
     Reported(Report),
+    BuildDeclared(NodeId, DeclaredBuild),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -262,6 +267,7 @@ impl fmt::Display for Rejection {
 
 impl Entity for Catalog {
     const TYPE: &'static str = "_catalog";
+    const IS_BUILT_IN: bool = true;
     const CODEC: Codec = Codec::Bincode;
 
     type State = State;
@@ -290,6 +296,13 @@ impl Entity for Catalog {
             Command::RaiseProtocol { protocol, members } => raise_protocol(state, protocol, &members),
             Command::ChangeRestored(change) => change_restored(state, change),
             Command::Report(report) => record(state, report),
+            Command::DeclareBuild(node, declared) => {
+                let is_news = state.members.contains_key(&node) && state.later.builds.is_changed_by(node, &declared);
+                Decision::accept(
+                    is_news.then_some(Event::BuildDeclared(node, declared)).into_iter().collect(),
+                    Reply::Done,
+                )
+            }
             Command::ChangeTokens(change) => match state.later.tokens.check(&change) {
                 Ok(true) => Decision::accept(vec![Event::TokensChanged(change)], Reply::Done),
                 Ok(false) => Decision::accept(Vec::new(), Reply::Done),
@@ -339,6 +352,7 @@ impl Entity for Catalog {
             }
             Event::RestoredChanged(change) => state.later.change_restored(change),
             Event::Reported(report) => Arc::make_mut(&mut state.later.upkeep).apply(report),
+            Event::BuildDeclared(node, declared) => Arc::make_mut(&mut state.later.builds).declare(*node, declared),
             Event::TokensChanged(change) => state.later.tokens.apply(change),
             Event::ProtocolRaised(protocol) => state.later.protocol = Some(*protocol),
             Event::Left { node } => state.strike_off(*node),
@@ -380,6 +394,7 @@ impl State {
         Arc::make_mut(&mut self.later.settings).remove(node, &members);
         self.later.forget_equal_settings();
         Arc::make_mut(&mut self.later.upkeep).certificates.remove(&node);
+        Arc::make_mut(&mut self.later.builds).remove(node);
         self.moving.retain(|_, nodes| {
             nodes.remove(&node);
             !nodes.is_empty()

@@ -6,6 +6,7 @@
 
 mod agreements;
 pub mod bootstrap;
+mod builds;
 mod callers;
 mod choice;
 mod entity;
@@ -19,6 +20,7 @@ mod tokens;
 mod types;
 mod upkeep;
 
+pub use builds::{Build, Builds, DeclaredBuild, Forms};
 pub use callers::Callers;
 pub use choice::Choice;
 pub use entity::{CATALOG_ID, Catalog, Command, Founding, Later, OLD_DIRECTORY_FIX, Rejection, Reply};

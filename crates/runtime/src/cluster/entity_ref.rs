@@ -390,9 +390,10 @@ fn understand<E: Entity>(
         CommandReply::VersionMismatch { actual } => Err(AskError::VersionMismatch { actual }),
         CommandReply::Unavailable(why) => Err(why.into()),
         CommandReply::Unknown => Err(Unavailable::OutcomeUnknown { shard: shard() }.into()),
-        CommandReply::NotOwner { .. } | CommandReply::TryAgain | CommandReply::Duplicate => {
-            Err(Unavailable::NoQuorum { shard: shard() }.into())
-        }
+        CommandReply::NotOwner { .. }
+        | CommandReply::TryAgain
+        | CommandReply::Duplicate
+        | CommandReply::PartlyRead { .. } => Err(Unavailable::NoQuorum { shard: shard() }.into()),
     }
 }
 

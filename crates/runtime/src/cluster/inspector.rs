@@ -193,9 +193,10 @@ impl<'a> Inspector<'a> {
             CommandReply::VersionMismatch { actual } => Err(AskError::VersionMismatch { actual }),
             CommandReply::Unavailable(why) => Err(why.into()),
             CommandReply::Unknown => Err(Unavailable::OutcomeUnknown { shard }.into()),
-            CommandReply::NotOwner { .. } | CommandReply::TryAgain | CommandReply::Duplicate => {
-                Err(Unavailable::NoQuorum { shard }.into())
-            }
+            CommandReply::NotOwner { .. }
+            | CommandReply::TryAgain
+            | CommandReply::Duplicate
+            | CommandReply::PartlyRead { .. } => Err(Unavailable::NoQuorum { shard }.into()),
         }
     }
 

@@ -23,6 +23,8 @@ mod owner_requests;
 mod ownership;
 mod receipt;
 mod replicas;
+#[doc(hidden)]
+pub mod rollout;
 mod settings;
 mod steps;
 #[cfg(test)]

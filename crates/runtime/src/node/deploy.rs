@@ -7,18 +7,15 @@
 //! |---|---|
 //! | the first one on the directory of a release without this check | all |
 //! | one that misreads a part of a type that the build before it has misread, too | that part |
-//! | a build that has run here before, or one with a lower version of the type | events and states |
+//! | a build that has run here before, or one with a lower version of the type | events, states and commands |
 //! | with `Builder::accept_misread` or [`ACCEPT_VARIABLE`] | all of that type |
 
 use crate::{
     catalog::View,
     replica::{
         Registry,
-        integrity::{
-            digest::EXECUTABLE,
-            samples::{Part, Sampler},
-        },
-        registry::{EntityType, app_code::hand_off},
+        integrity::samples::{Part, Sampler},
+        registry::{EntityType, app_code::hand_off, partial::code_of},
     },
 };
 use quorate_entity::{GroupId, NodeId, wire};
@@ -167,7 +164,7 @@ impl Builds {
 
     fn accepts(&self, known: &dyn EntityType, part: Part) -> bool {
         self.0.get(known.name()).is_some_and(|of| {
-            let is_rollback = versions(known).into_iter().zip(of.versions).any(|(now, before)| now < before);
+            let is_rollback = known.all_versions().into_iter().zip(of.versions).any(|(now, before)| now < before);
             of.misread.contains(&part) || is_rollback && part != Part::Placement
         })
     }
@@ -178,7 +175,7 @@ impl Builds {
             of.builds.retain(|other| *other != build);
             of.builds.insert(0, build);
             of.builds.truncate(BUILDS_MAX);
-            of.versions = versions(&**known);
+            of.versions = known.all_versions();
         }
     }
 
@@ -193,11 +190,6 @@ impl Builds {
     }
 }
 
-/// Names the code of an entity type: the executable, and the Rust type in it.
 fn build(known: &dyn EntityType) -> u64 {
-    *EXECUTABLE ^ u64::from(crc32c::crc32c(known.rust_type().1.as_bytes()))
-}
-
-fn versions(known: &dyn EntityType) -> [u16; 4] {
-    [known.versions().event, known.versions().command, known.state_version(), known.lists_version()]
+    code_of(known.rust_type().1)
 }

@@ -1,5 +1,6 @@
 //! Moves the leadership of shards to the replicas with the highest priority, and among those to the preferred owners.
-//! It moves it away from a node that stops, whose clock is wrong, or whose settings differ.
+//! It moves it away from a node that stops, whose clock is wrong, or whose settings differ. During a rollout, the standing
+//! of a replica's build counts before its priority.
 
 use super::{clocks::Comparison, comparison::compare, every_second::every_second, parts::InCluster};
 use crate::{
@@ -35,9 +36,10 @@ pub(super) async fn balance(member: InCluster, clocks: Arc<RwLock<Comparison>>, 
     for turn in 0_usize.. {
         tick.tick().await;
         note_links(&mut linked_since, &member.links());
-        let clocks = clocks.read().clone();
+        let (clocks, builds) = (clocks.read().clone(), member.router.builds());
         let can_own = |peer: &NodeId| {
-            let is_settled = linked_since.get(peer).is_some_and(|since| since.elapsed() >= SETTLED_AFTER);
+            let settled_after = if builds.would_lock_out(member.node, *peer) { Duration::ZERO } else { SETTLED_AFTER };
+            let is_settled = linked_since.get(peer).is_some_and(|since| since.elapsed() >= settled_after);
             is_settled && clocks.is_right(*peer) && settings.may_own(*peer)
         };
         for host in member.router.hosts().into_iter().filter(|host| host.is_serving()) {
@@ -53,12 +55,15 @@ pub(super) async fn balance(member: InCluster, clocks: Arc<RwLock<Comparison>>, 
                 None
             } else {
                 let is_fit = |peer: &NodeId| can_own(peer) && host.can_take_over(*peer);
-                better_owner(&placement, member.node, |node| member.priority_of(node), is_fit)
+                let priority = |node| member.priority_of(node).map(|priority| (builds.standing(node), priority));
+                better_owner(&placement, member.node, priority, is_fit)
             };
             let Some(next) = next else { continue };
             if compares {
                 let compared = compare(&member, &host).await;
-                let has_waited = linked_since.get(&next).is_some_and(|since| since.elapsed() >= SCAN_PATIENCE);
+                // The owner decides nothing meanwhile.
+                let has_waited = builds.would_lock_out(member.node, next)
+                    || linked_since.get(&next).is_some_and(|since| since.elapsed() >= SCAN_PATIENCE);
                 if !compared.has_answered(next) || !has_waited && compared.awaits_scan(&member, next) {
                     continue;
                 }
@@ -71,10 +76,10 @@ pub(super) async fn balance(member: InCluster, clocks: Arc<RwLock<Comparison>>, 
 }
 
 /// The replica to which `owner` should hand its shard. All nodes rank the replicas alike, so a shard never goes in circles.
-fn better_owner(
+fn better_owner<P: Ord>(
     placement: &Placement,
     owner: NodeId,
-    priority: impl Fn(NodeId) -> Option<u32>,
+    priority: impl Fn(NodeId) -> Option<P>,
     is_fit: impl Fn(&NodeId) -> bool,
 ) -> Option<NodeId> {
     let Placement { group, replicas, preferred, .. } = placement;

@@ -11,6 +11,7 @@
 mod addresses;
 pub mod audit;
 mod blocked_gossip;
+mod builds;
 mod clocks;
 mod closable_storage;
 mod common_protocol;
@@ -409,6 +410,7 @@ impl Node {
         self.spawn(health::watch(member.clone(), self.health.clone()));
         self.spawn(self.clone().store_common_protocol(member.clone()));
         self.spawn(processes::learn(member.clone()));
+        self.spawn(builds::declare(member.clone()));
         self.spawn(tokens::follow(member.clone(), self.tokens.clone()));
         self.spawn(failover::react_to_broken_links(member.clone(), member.watch_links(), self.spawner()));
         self.spawn(leadership::balance(member.clone(), self.clocks.clone(), !config.shard.audit_interval.is_zero()));
@@ -474,7 +476,7 @@ impl Node {
         &self.registry
     }
 
-    pub(super) fn membership_of_cluster(&self) -> Option<InCluster> {
+    pub(crate) fn membership_of_cluster(&self) -> Option<InCluster> {
         self.member.get().cloned()
     }
 

@@ -38,9 +38,11 @@ impl InCluster {
         self.processes.0.lock().get(&member).map(|process| process.owner_priority)
     }
 
-    /// Puts the highest priority first. Members with the same one keep their order.
+    /// Puts the best owner first: by the standing of its build, and then by its priority. Equal members keep their order.
     pub(super) fn sort_by_priority(&self, members: &mut [NodeId]) {
-        members.sort_by_cached_key(|member| Reverse(self.priority_of(*member).unwrap_or(OWNER_PRIORITY_DEFAULT)));
+        let (builds, priority) =
+            (self.router.builds(), |member| self.priority_of(member).unwrap_or(OWNER_PRIORITY_DEFAULT));
+        members.sort_by_cached_key(|member| Reverse((builds.standing(*member), priority(*member))));
     }
 }
 

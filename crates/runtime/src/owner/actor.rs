@@ -13,6 +13,7 @@ pub use in_flight::{InFlight, Marks};
 use super::{
     local_tells, outbox,
     proposer::{Answer, Encoded, ITEM_BYTES_MAX, PendingReply, Sender},
+    rollout,
     session::Session,
 };
 use crate::{
@@ -243,6 +244,11 @@ impl EntityActor {
         if self.session.machine.is_stopped(&self.key) {
             return Err(Unavailable::Stopped { key: self.key.to_string() });
         }
+        if !self.entity_type.is_built_in()
+            && let Some(reply) = rollout::objection(&self.session, &*self.entity_type, request)
+        {
+            return Ok(Step::Now(reply));
+        }
         // A clock may have been set back since a timer fired. The timer would then come too early, and only once.
         let fired_at_ms = if let Cause::Timer { at_ms, .. } = request.cause { at_ms } else { 0 };
         let now_ms = self.session.clock.now_ms().max(self.at_ms).max(fired_at_ms);
@@ -348,6 +354,10 @@ impl EntityActor {
             return Err(self.hold_back());
         }
         let is_erased = effects.contains(&Effect::Erase);
+        if !self.entity_type.is_built_in() && !is_erased && effects.contains(&Effect::ForgetHistory) {
+            rollout::check_forgetting(&self.session, &key)?;
+        }
+        registry.note_stored(&*self.entity_type, !events.is_empty(), &effects);
         let is_retired =
             is_erased && !self.entity_type.handles_erasure() && self.session.others.supports(Feature::Retirement);
         if is_retired {

@@ -11,6 +11,7 @@ use super::{
     inspector::{self, InspectorAnswer, InspectorAsk},
     jobs,
     moving::{MoveAnswer, MoveAsk, Resources},
+    rollout::{self, Unreadable},
     services::NoReply,
     session::Session,
 };
@@ -211,6 +212,10 @@ pub enum Ask {
     Hosted(HostedAsk),
     /// A question of the inspector.
     Inspector(InspectorAsk),
+    /// The receiver, which need not be the owner yet, keeps the shard for a while.
+    KeepForLaterBuild,
+    /// The stored things that the owner cannot read.
+    Unreadable,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -248,6 +253,7 @@ pub enum Answer {
     Unused,
     Hosted(HostedAnswer),
     Inspector(InspectorAnswer),
+    Unreadable(Vec<Unreadable>),
 }
 
 /// Handles a request as the owner.
@@ -271,6 +277,7 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
                 .await
         }
         Ask::Inspector(ask) => inspector::answer(session, ask).map(Answer::Inspector),
+        Ask::Unreadable => Ok(Answer::Unreadable(rollout::unreadable(session))),
         Ask::TellsDoneBelow => Ok(Answer::TellsDoneBelow(machine.look(|state| state.first_waiting_tell()))),
         Ask::Unused => Ok(Answer::Unavailable(Unavailable::Invalid { detail: "an unknown request".into() })),
         // The host handles these.
@@ -284,6 +291,7 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
         | Ask::Hosted(_)
         | Ask::Feed(_)
         | Ask::HandOver { .. }
+        | Ask::KeepForLaterBuild
         | Ask::Compare(_)
         | Ask::Replicas
         | Ask::Move(_)
@@ -485,6 +493,10 @@ impl ShardHost {
             Ask::HandOver { to } => {
                 self.hand_over(to).await;
                 return Answer::NotOwner { hint: Some(to) };
+            }
+            Ask::KeepForLaterBuild => {
+                self.keep_for(rollout::KEPT_FOR_LATER_BUILD);
+                return Answer::NotOwner { hint: self.not_owner() };
             }
             ask => ask,
         };

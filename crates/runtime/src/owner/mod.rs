@@ -35,6 +35,7 @@ mod proposer;
 mod received;
 mod restorer;
 mod retry_limit;
+pub mod rollout;
 mod scheduler;
 pub mod services;
 pub mod session;

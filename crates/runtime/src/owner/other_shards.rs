@@ -2,13 +2,13 @@
 
 use super::{Answer, Ask, ShardRequest, hosted::ActorAsk};
 use crate::{
-    catalog::Layouts,
+    catalog::{Builds, Layouts},
     features::Feature,
     request::{CommandReply, CommandRequest, TellBatch, Unavailable},
 };
 use futures::future::BoxFuture;
 use quorate_entity::{ClusterId, EntityKey, GroupId, NodeId};
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use tokio::sync::watch;
 
 /// Access to the other shards. Routing implements it, because it knows their owners.
@@ -17,6 +17,9 @@ pub trait OtherShards: Send + Sync {
 
     /// True if every member is known to have the feature.
     fn supports(&self, feature: Feature) -> bool;
+
+    /// The builds of the app that the members run.
+    fn builds(&self) -> Arc<Builds>;
 
     /// The number of shards that this node owns, and the number of all shards.
     fn share(&self) -> (usize, usize);

@@ -17,6 +17,7 @@ use super::{
     outbox::{self, Outbox},
     proposer::{self, Proposer, Sender, SessionStart, Submitter},
     received, retry_limit,
+    rollout::UnreadCommands,
     scheduler::Scheduler,
     services::{OpenServices, Services},
     timers,
@@ -84,6 +85,8 @@ pub struct Session {
     finishing: tokio::sync::Mutex<()>,
     pub(super) actors: HostedActors,
     pub(super) consumers: Consumers,
+    pub(super) began: tokio::time::Instant,
+    pub(super) unread: UnreadCommands,
     lost: OwnerLost,
     admission: Arc<Semaphore>,
     /// Maximum size of the changes that wait for a checkpoint. Clients wait if there are more.
@@ -183,6 +186,8 @@ impl Session {
             finishing: tokio::sync::Mutex::default(),
             actors: HostedActors::new(&services.hosted),
             consumers: Consumers::default(),
+            began: tokio::time::Instant::now(),
+            unread: UnreadCommands::default(),
             lost: lost.clone(),
         });
         if group_id != GroupId::CATALOG {

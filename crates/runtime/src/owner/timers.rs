@@ -2,7 +2,7 @@
 
 mod refused;
 
-use super::{retry_limit::refusal, session::Session};
+use super::{retry_limit::refusal, rollout::UnreadablePart, session::Session};
 use crate::{
     replica::{applied::Timer, entry::Item},
     request::{Cause, CommandReply, CommandRequest, Unavailable},
@@ -105,7 +105,9 @@ async fn fire(session: &Arc<Session>, firing: &Firing, at_ms: u64, number: u64, 
     let entity = request.key.clone();
     let put_off =
         |refusal| firing.refused.lock().next_step(at_ms, number, refusal, session.clock.now_ms(), &session.options);
-    match session.others.command(request, FIRE_TIMEOUT).await {
+    let reply = session.others.command(request, FIRE_TIMEOUT).await;
+    session.unread.note(&entity, UnreadablePart::Timer, &reply);
+    match reply {
         CommandReply::Done { .. } | CommandReply::Duplicate => true,
         CommandReply::Rejected(_) => {
             // Nothing was committed, so the timer would fire again forever.

@@ -211,6 +211,11 @@ impl ShardMachine {
         self.0.state.lock().entity(key).is_ok_and(|entity| entity.has_unknown_event)
     }
 
+    /// True if this build has ignored values in the entity's events.
+    pub fn ignores_values(&self, key: &EntityKey) -> bool {
+        self.0.state.lock().entity(key).is_ok_and(|entity| entity.loss == Some(quorate_entity::compare::Loss::Values))
+    }
+
     /// The applied version of an entity; 0 if it does not exist. Does not rebuild its state.
     pub fn version(&self, key: &EntityKey) -> Result<u64, Error> {
         self.0.state.lock().entity_without_rebuild(key).map(|entity| entity.version)

@@ -4,7 +4,9 @@
 //! would make its entity unusable forever.
 
 pub mod app_code;
+mod build;
 pub mod json;
+pub mod partial;
 pub mod publisher;
 pub mod reading;
 
@@ -14,11 +16,13 @@ use super::{
     task_queue::TaskQueue,
     transfer::backup::{Convert, TypeVersions},
 };
-use crate::request::Unavailable;
+use crate::request::{PartlyRead, Unavailable};
 use futures::future::BoxFuture;
 use quorate_entity::{
-    __private::RowBuffer, Context, Decision, Effect, Entity, EntityKey, Row, ShardId, TaskOutcome, TimedTask,
-    Versioned, codec, compare, decode_command, decode_event, decode_payload, encode_command, encode_payload,
+    __private::RowBuffer,
+    Context, Decision, Effect, Entity, EntityKey, Row, ShardId, TaskOutcome, TimedTask, Versioned, codec,
+    compare::{self, Loss},
+    decode_command, decode_event, decode_payload, encode_command, encode_payload,
     wire::Buffer,
 };
 use quorate_net::__private::supervision::{Backoff, guard};
@@ -27,7 +31,7 @@ use std::{
     any::{Any, TypeId, type_name},
     collections::{BTreeMap, BTreeSet, HashMap},
     marker::PhantomData,
-    sync::Arc,
+    sync::{Arc, atomic::AtomicBool},
 };
 
 /// An entity's state. Only its [`EntityType`] knows the type.
@@ -62,6 +66,13 @@ pub trait EntityType: Send + Sync + 'static {
     /// The versions in which its events and commands are encoded.
     fn versions(&self) -> TypeVersions;
     fn state_version(&self) -> u16;
+    /// The versions of its events, commands, states and lists.
+    fn all_versions(&self) -> [u16; 4] {
+        [self.versions().event, self.versions().command, self.state_version(), self.lists_version()]
+    }
+    /// See [`Entity::IS_BUILT_IN`].
+    fn is_built_in(&self) -> bool;
+    fn usage(&self) -> &partial::Usage;
     fn codec(&self) -> codec::Codec;
     fn skips_undone_versions(&self) -> bool;
     /// See [`Entity::HANDLES_ERASURE`].
@@ -100,7 +111,15 @@ pub trait EntityType: Send + Sync + 'static {
     fn check_event(&self, event: &Versioned) -> Result<(), codec::Error>;
     /// Decodes a state. `None` if it has another version; fold the history instead.
     fn load(&self, stored: &Versioned) -> Result<Option<State>, codec::Error>;
+    /// False if the state that was loaded from `stored` lacks some of its fields.
+    fn is_whole(&self, state: &State, stored: &Versioned) -> bool;
     fn evolve(&self, state: &mut State, event: &Versioned) -> Result<(), codec::Error>;
+    /// Like [`EntityType::evolve`]. Returns the part of the event that this build has ignored.
+    fn evolve_checked(&self, state: &mut State, event: &Versioned) -> Result<Option<Loss>, codec::Error>;
+    /// This build's reading of a command that has unknown fields or a higher version.
+    fn partly_read(&self, command: &Versioned) -> Option<PartlyRead>;
+    /// True if this build reads two commands as equal.
+    fn is_same_command(&self, a: &Versioned, b: &Versioned) -> bool;
     fn decide(&self, state: &State, command: &Versioned, context: &Context<'_>) -> Result<Decided, Unavailable>;
     /// Applies the events that [`EntityType::decide`] returned.
     fn evolve_decided(&self, state: &mut State, events: &Events) -> Result<(), codec::Error>;
@@ -135,12 +154,13 @@ pub trait EntityType: Send + Sync + 'static {
 
 struct Typed<E> {
     tap: Option<Arc<dyn Tap<E>>>,
+    usage: partial::Usage,
     _entity: PhantomData<fn() -> E>,
 }
 
 impl<E: Entity> Typed<E> {
     fn new(tap: Option<Arc<dyn Tap<E>>>) -> Self {
-        Self { tap, _entity: PhantomData }
+        Self { tap, usage: partial::Usage::default(), _entity: PhantomData }
     }
 
     fn state<'a>(&self, state: &'a State) -> Result<&'a E::State, codec::Error> {
@@ -175,6 +195,14 @@ impl<E: Entity> EntityType for Typed<E> {
 
     fn state_version(&self) -> u16 {
         E::STATE_VERSION
+    }
+
+    fn is_built_in(&self) -> bool {
+        E::IS_BUILT_IN
+    }
+
+    fn usage(&self) -> &partial::Usage {
+        &self.usage
     }
 
     fn codec(&self) -> codec::Codec {
@@ -237,10 +265,31 @@ impl<E: Entity> EntityType for Typed<E> {
     }
 
     fn load(&self, stored: &Versioned) -> Result<Option<State>, codec::Error> {
-        if stored.version != E::STATE_VERSION {
-            return Ok(None);
-        }
-        Ok(Some(Box::new(coded::<E, _>("decode", || codec::decode_as::<E, E::State>("state", &stored.bytes))?)))
+        let Some(bytes) = partial::own_state::<E>(stored) else { return Ok(None) };
+        Ok(Some(Box::new(coded::<E, _>("decode", || codec::decode_as::<E, E::State>("state", bytes))?)))
+    }
+
+    fn is_whole(&self, state: &State, stored: &Versioned) -> bool {
+        E::IS_BUILT_IN
+            || stored.version != E::STATE_VERSION
+            || !coded::<E, _>("encode", || Ok(partial::loss::<E, _>(self.state(state)?, &stored.bytes)))
+                .is_ok_and(|loss| loss.is_some())
+    }
+
+    fn evolve_checked(&self, state: &mut State, event: &Versioned) -> Result<Option<Loss>, codec::Error> {
+        let decoded = decode_event::<E>(event)?;
+        // An upcaster reads the event of an earlier build, and knows its fields.
+        let loss = if event.version == E::EVENT_VERSION { partial::loss::<E, _>(&decoded, &event.bytes) } else { None };
+        E::evolve_owned(self.state_mut(state)?, decoded);
+        Ok(loss)
+    }
+
+    fn partly_read(&self, command: &Versioned) -> Option<PartlyRead> {
+        guard("decode", E::TYPE, || partial::read_command::<E>(command)).ok()?
+    }
+
+    fn is_same_command(&self, a: &Versioned, b: &Versioned) -> bool {
+        guard("decode", E::TYPE, || partial::is_same_command::<E>(a, b)).unwrap_or(false)
     }
 
     fn evolve(&self, state: &mut State, event: &Versioned) -> Result<(), codec::Error> {
@@ -472,6 +521,7 @@ pub struct Registry {
     /// The first two types with the same name.
     ambiguous: Option<AmbiguousType>,
     app_version: Option<String>,
+    later_build_runs: Arc<AtomicBool>,
     /// True if new shards serve nothing until a backup is restored.
     pub(crate) awaits_restore: bool,
     /// The types whose stored entities never prevent a start.

@@ -83,6 +83,20 @@ pub enum CommandReply {
     Unavailable(Unavailable),
     /// The first answer under this idempotency key was a rejection. The command has no effect.
     RejectedBefore(Vec<u8>),
+    /// Nothing happened, because the owner with this build would ignore a part of the command. It needs
+    /// `Feature::Rollouts`. The router never returns it.
+    PartlyRead {
+        read: Box<PartlyRead>,
+        build: u64,
+    },
+}
+
+/// The reading of a command by a build that does not know all of it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct PartlyRead {
+    /// The part that it knows, in its own version.
+    pub command: Versioned,
+    pub loss: quorate_entity::compare::Loss,
 }
 
 impl CommandReply {

@@ -14,7 +14,7 @@ pub use answer::{Consistency, Idempotency, Receipt, Unavailable};
 pub use attempts::{Attempts, after_partial_effect};
 pub use causal_chain::CausalChain;
 pub use command::{
-    Cause, CommandReply, CommandRequest, HISTORY_BYTES_MAX, HISTORY_CUT_BYTES_MIN, HISTORY_EVENTS_MAX, Query,
-    QueryReply, QueryRequest, StoredEvent, StoredState,
+    Cause, CommandReply, CommandRequest, HISTORY_BYTES_MAX, HISTORY_CUT_BYTES_MIN, HISTORY_EVENTS_MAX, PartlyRead,
+    Query, QueryReply, QueryRequest, StoredEvent, StoredState,
 };
 pub use tell_batch::{BatchLane, Tell, TellBatch, Tells};

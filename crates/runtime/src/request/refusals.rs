@@ -61,6 +61,11 @@ impl Unavailable {
         Self::TooOld { is_owner: true, detail: format!("entity {key}: {detail}") }
     }
 
+    /// The error of an owner that would ignore a part of a command.
+    pub(crate) fn unknown_fields(key: impl Display) -> Self {
+        Self::owner_too_old(key, "it does not know all fields of the command, or its version")
+    }
+
     /// The error of a node that cannot read what an owner has sent about the entity `key`.
     pub(crate) fn caller_too_old(key: impl Display, detail: impl Display) -> Self {
         Self::TooOld { is_owner: false, detail: format!("entity {key}: {detail}") }

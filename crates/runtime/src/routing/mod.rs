@@ -5,6 +5,7 @@ mod backup;
 mod forwarding;
 mod inspection;
 mod lists;
+mod rollout;
 mod router;
 mod tells;
 

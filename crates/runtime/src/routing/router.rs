@@ -4,9 +4,9 @@
 //! A request with an unknown outcome is repeated only if its cause or its idempotency key makes that safe. Otherwise
 //! the caller is told that the outcome is unknown.
 
-use super::forwarding;
+use super::{forwarding, rollout::Next};
 use crate::{
-    catalog::{Layout, Layouts, Placement, View},
+    catalog::{Builds, Layout, Layouts, Placement, View},
     clock::deadline_after,
     features::Feature,
     owner::{
@@ -49,6 +49,7 @@ pub struct Routes {
     pub members: Vec<NodeId>,
     /// The common protocol version that the catalog stores; 0 if it has none.
     pub protocol: u16,
+    pub builds: Arc<Builds>,
 }
 
 impl From<&View> for Routes {
@@ -61,6 +62,7 @@ impl From<&View> for Routes {
             placements,
             members: view.members.iter().map(|member| member.node).collect(),
             protocol: view.later.protocol.unwrap_or(0),
+            builds: view.later.builds.clone(),
         }
     }
 }
@@ -263,6 +265,11 @@ impl Router {
         (served, usize::from(layout.shards))
     }
 
+    /// The builds in this node's copy of the catalog.
+    pub fn stored_builds(&self) -> Arc<Builds> {
+        self.0.routes.read().builds.clone()
+    }
+
     pub fn shards(&self) -> u16 {
         self.layout().shards
     }
@@ -284,7 +291,7 @@ impl Router {
             let may_repeat = request.idempotency.is_some() || request.cause != Cause::Client;
             let deadline = deadline_after(timeout);
             let (mut attempt, mut unknown) = (0, false);
-            let mut was_link_full = false;
+            let (mut was_link_full, mut needs_later_build) = (false, false);
             loop {
                 // The cluster may have switched to other shards since the last attempt.
                 let group = match self.group_of(&request.key) {
@@ -295,11 +302,29 @@ impl Router {
                     Some(reply) => Some(reply),
                     None => self.try_command(group, attempt, &request, self.deadline_at(group, deadline)).await,
                 };
+                needs_later_build = needs_later_build && matches!(reply, Some(CommandReply::NotOwner { .. }));
+                let reply = match reply {
+                    Some(CommandReply::PartlyRead { read, build }) => {
+                        let until = self.deadline_at(group, deadline);
+                        match Box::pin(self.settle_reading(group, &request, (*read, build), until)).await {
+                            Next::Send(command) => {
+                                let request = CommandRequest { command, ..request.clone() };
+                                Box::pin(self.try_command(group, attempt, &request, until)).await
+                            }
+                            Next::Repeat => {
+                                needs_later_build = true;
+                                Some(CommandReply::TryAgain)
+                            }
+                            Next::Refuse => Some(CommandReply::Unavailable(Unavailable::unknown_fields(&request.key))),
+                        }
+                    }
+                    reply => reply,
+                };
                 // Only a full link is worth a retry. The caller must know about a full shard.
                 was_link_full |= reply.is_none();
                 match reply.unwrap_or(CommandReply::TryAgain) {
                     CommandReply::NotOwner { hint } => self.learn(group, hint),
-                    CommandReply::TryAgain => {}
+                    CommandReply::TryAgain | CommandReply::PartlyRead { .. } => {}
                     // An earlier attempt with the same key was faster. Its answer is stored by now.
                     CommandReply::Duplicate if request.cause == Cause::Client => unknown = true,
                     CommandReply::Unknown if may_repeat => unknown = true,
@@ -317,6 +342,8 @@ impl Router {
                 if !pause(attempt, self.deadline_at(group, deadline)).await {
                     return if unknown {
                         CommandReply::Unknown
+                    } else if needs_later_build {
+                        CommandReply::Unavailable(Unavailable::unknown_fields(&request.key))
                     } else if was_link_full {
                         CommandReply::Unavailable(Unavailable::Overloaded { limit: "transport.window".into() })
                     } else {
@@ -560,6 +587,10 @@ impl OtherShards for Router {
         let peers = self.peers();
         let version = |member| if member == self.me() { peers.transport.protocol() } else { peers.version(member) };
         members.into_iter().map(version).min().is_some_and(|lowest| lowest >= feature.since())
+    }
+
+    fn builds(&self) -> Arc<Builds> {
+        self.builds()
     }
 
     fn share(&self) -> (usize, usize) {

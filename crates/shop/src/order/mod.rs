@@ -94,6 +94,7 @@ pub struct Order;
 
 impl Entity for Order {
     const TYPE: &'static str = "order";
+    const IS_BUILT_IN: bool = true;
     const HANDLES_ERASURE: bool = true;
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 3;

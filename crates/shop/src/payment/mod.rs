@@ -111,6 +111,7 @@ pub struct Payment;
 
 impl Entity for Payment {
     const TYPE: &'static str = "payment";
+    const IS_BUILT_IN: bool = true;
     const HANDLES_ERASURE: bool = true;
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 1;

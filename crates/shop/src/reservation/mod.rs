@@ -48,6 +48,7 @@ pub struct Reservation;
 
 impl Entity for Reservation {
     const TYPE: &'static str = "reservation";
+    const IS_BUILT_IN: bool = true;
     const HANDLES_ERASURE: bool = true;
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 1;

@@ -19,6 +19,7 @@ pub struct Progress {
 
 impl Entity for StoredProgress {
     const TYPE: &'static str = "quorate_retention";
+    const IS_BUILT_IN: bool = true;
     const CODEC: Codec = Codec::Bincode;
 
     type State = Progress;

@@ -31,6 +31,7 @@ pub enum Command {
 
 impl Entity for ArchivedChange {
     const TYPE: &'static str = "quorate_stock_change";
+    const IS_BUILT_IN: bool = true;
     const HANDLES_ERASURE: bool = true;
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 1;

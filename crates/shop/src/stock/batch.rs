@@ -180,6 +180,7 @@ impl Basket {
 
 impl Entity for Batch {
     const TYPE: &'static str = "quorate_stock_batch";
+    const IS_BUILT_IN: bool = true;
     const HANDLES_ERASURE: bool = true;
     const CODEC: Codec = Codec::Bincode;
     const IS_PREDICTABLE: bool = true;

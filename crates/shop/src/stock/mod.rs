@@ -97,6 +97,7 @@ pub struct Stock;
 
 impl Entity for Stock {
     const TYPE: &'static str = "stock";
+    const IS_BUILT_IN: bool = true;
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 1;
     const SKIPS_UNDONE_VERSIONS: bool = true;

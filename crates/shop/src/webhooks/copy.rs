@@ -139,6 +139,7 @@ pub struct Seen {
 
 impl Entity for Copies {
     const TYPE: &'static str = "webhook_copies";
+    const IS_BUILT_IN: bool = true;
     const CODEC: Codec = Codec::Bincode;
 
     type State = BTreeMap<String, u64>;

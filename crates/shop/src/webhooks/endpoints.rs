@@ -221,6 +221,7 @@ pub enum Rejection {
 
 impl Entity for Endpoints {
     const TYPE: &'static str = "webhook_endpoints";
+    const IS_BUILT_IN: bool = true;
     const CODEC: Codec = Codec::Bincode;
     const SKIPS_UNDONE_VERSIONS: bool = true;
     const IS_INTERNAL: bool = true;

@@ -30,6 +30,7 @@ pub struct RequestKey;
 
 impl Entity for RequestKey {
     const TYPE: &'static str = "request_key";
+    const IS_BUILT_IN: bool = true;
     const CODEC: Codec = Codec::Bincode;
 
     type State = ();

@@ -52,6 +52,7 @@ pub type Unsaved = BTreeMap<Arc<str>, Note>;
 
 impl Entity for OwnerNote {
     const TYPE: &'static str = "quorate_queue_note";
+    const IS_BUILT_IN: bool = true;
     const HANDLES_ERASURE: bool = true;
     const LISTS_VERSION: u16 = 1;
 

@@ -125,6 +125,7 @@ pub enum Rejection {
 
 impl Entity for Document {
     const TYPE: &'static str = "document";
+    const IS_BUILT_IN: bool = true;
     const HANDLES_ERASURE: bool = true;
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 2;

@@ -100,6 +100,7 @@ pub enum Never {}
 
 impl Entity for Queue {
     const TYPE: &'static str = "queue";
+    const IS_BUILT_IN: bool = true;
     const CODEC: Codec = Codec::MessagePack;
     const LISTS_VERSION: u16 = 1;
     const SKIPS_UNDONE_VERSIONS: bool = true;

@@ -54,6 +54,7 @@ pub struct Run;
 
 impl Entity for Run {
     const TYPE: &'static str = RUN_TYPE;
+    const IS_BUILT_IN: bool = true;
     const HANDLES_ERASURE: bool = true;
     const LISTS_VERSION: u16 = 1;
     const SKIPS_UNDONE_VERSIONS: bool = true;

@@ -172,6 +172,7 @@ pub enum Rejection {
 
 impl Entity for Schedule {
     const TYPE: &'static str = "schedule";
+    const IS_BUILT_IN: bool = true;
     const HANDLES_ERASURE: bool = true;
     const CODEC: Codec = Codec::MessagePack;
     const LISTS_VERSION: u16 = 1;

@@ -46,6 +46,7 @@ pub struct Task;
 
 impl Entity for Task {
     const TYPE: &'static str = "task";
+    const IS_BUILT_IN: bool = true;
     const HANDLES_ERASURE: bool = true;
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 2;

@@ -67,6 +67,7 @@ pub(in crate::cluster) struct StoredCursor;
 
 impl Entity for StoredCursor {
     const TYPE: &'static str = CURSOR_TYPE;
+    const IS_BUILT_IN: bool = true;
     type State = String;
     type Command = String;
     type Event = String;

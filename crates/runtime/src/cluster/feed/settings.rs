@@ -90,6 +90,7 @@ struct StoredSettings;
 
 impl Entity for StoredSettings {
     const TYPE: &'static str = FEED_SETTINGS_TYPE;
+    const IS_BUILT_IN: bool = true;
     type State = FeedSettings;
     type Command = FeedSettings;
     type Event = FeedSettings;

@@ -66,6 +66,7 @@ pub fn is_lease(key: &EntityKey) -> bool {
 
 impl Entity for Lease {
     const TYPE: &'static str = LEASE_TYPE;
+    const IS_BUILT_IN: bool = true;
     const SKIPS_UNDONE_VERSIONS: bool = true;
     type State = State;
     type Command = Command;

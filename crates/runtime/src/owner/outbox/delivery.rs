@@ -9,7 +9,7 @@ use super::{
     lanes::{Numbers, Pair},
 };
 use crate::{
-    owner::{jobs, local_tells::LocalTell, retry_limit::refusal, session::Session},
+    owner::{jobs, local_tells::LocalTell, retry_limit::refusal, rollout::UnreadablePart, session::Session},
     replica::{
         applied::{Delivery, Outgoing},
         entry::Item,
@@ -195,6 +195,7 @@ async fn deliver_alone(session: &Session, pair: &Pair, tell: Tell, permit: Permi
             other => tracing::debug!(to = %pair.to, ?other, "a tell is not delivered yet"),
         }
         if let Some((reason, why)) = refusal(&reply) {
+            session.unread.note(&pair.to, UnreadablePart::Tell, &reply);
             metrics::counter!("quorate_tells_refused_total", "reason" => reason).increment(1);
             // The effects of other pairs need not wait for this one.
             drop((window.take(), turn.take(), retry_permit.take()));

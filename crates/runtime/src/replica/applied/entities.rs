@@ -10,13 +10,14 @@ use crate::replica::{
     entry::{self, ChangeRef, KeyRef, VersionedRef},
     options::ENTITY_BYTES,
     registry::{
-        EntityType, State,
+        EntityType, Registry, State,
         app_code::{Code, under_lock},
+        partial,
     },
     rows::{decode, encode, encode_in_buffer, keys},
 };
 use bytes::Bytes;
-use quorate_entity::{__private::invariant, EntityKey, Row, Versioned, codec, wire::Buffer};
+use quorate_entity::{__private::invariant, EntityKey, Row, Versioned, codec, compare::Loss, wire::Buffer};
 use quorate_net::__private::supervision::guard;
 use quorate_storage::Error;
 use rebuild::Pending;
@@ -34,6 +35,8 @@ pub struct Entity {
     pub(in crate::replica) outdated_rows: Option<Vec<Row>>,
     /// True if it has no state because this build cannot decode one of its events.
     pub has_unknown_event: bool,
+    /// The part of its events that this build has ignored. Its state is then stored with a mark.
+    pub loss: Option<Loss>,
     /// An entity with a pending rebuild stays cached.
     pending: Option<Pending>,
     /// Size of its state when that was last read or written.
@@ -52,6 +55,7 @@ impl Entity {
             state,
             outdated_rows,
             has_unknown_event: false,
+            loss: None,
             pending,
             stored_bytes: 0,
             dirty: false,
@@ -67,7 +71,17 @@ impl Entity {
     /// Its encoded state, with the version of that form. `None` if it has no state.
     fn save(&self, entity_type: Option<&Arc<dyn EntityType>>) -> Result<Option<(u16, Buffer)>, codec::Error> {
         let Some((entity_type, state)) = entity_type.zip(self.state.as_ref()) else { return Ok(None) };
-        Ok(Some((entity_type.state_version(), entity_type.save_in_buffer(state)?)))
+        let mut bytes = entity_type.save_in_buffer(state)?;
+        let version = match self.loss {
+            Some(loss) => partial::mark(&mut bytes, partial::code_of(entity_type.rust_type().1), loss),
+            None => entity_type.state_version(),
+        };
+        Ok(Some((version, bytes)))
+    }
+
+    /// Its state, unless a caller with a later build may find more in the events.
+    pub(in crate::replica) fn state_for_callers(&self, registry: &Registry) -> Option<&State> {
+        self.state.as_ref().filter(|_| self.loss.is_none() || !registry.has_later_build())
     }
 
     /// Its encoded record, with the result of [`Entity::save`]. Callers leave out a state that cannot be encoded.
@@ -175,16 +189,20 @@ impl AppliedState {
             return Ok(Entity::new(version, forgotten, at_ms, None));
         };
         let stored_bytes = stored.as_ref().map_or(0, |state| state.bytes.len());
-        let state = match stored {
+        let state = match &stored {
             _ if version == 0 => guard("default", entity_type.name(), || entity_type.empty()).ok(),
-            Some(stored) => entity_type.load(&stored).unwrap_or_else(|error| {
-                tracing::error!(entity = %key, %error, "a stored state cannot be read; folding its history");
-                None
-            }),
+            Some(stored) => match entity_type.load(stored) {
+                Ok(state) => state.filter(|state| entity_type.is_whole(state, stored)),
+                Err(error) => {
+                    tracing::error!(entity = %key, %error, "a stored state cannot be read; folding its history");
+                    None
+                }
+            },
             None => None,
         };
         let pending = state.is_none().then(|| Pending::new(version));
-        Ok(Entity { pending, stored_bytes, ..Entity::new(version, forgotten, at_ms, state) })
+        let loss = stored.as_ref().filter(|_| state.is_some()).and_then(partial::marked_loss);
+        Ok(Entity { loss, pending, stored_bytes, ..Entity::new(version, forgotten, at_ms, state) })
     }
 
     /// The entity's version, the time of its last change, and a copy of its state.
@@ -198,6 +216,11 @@ impl AppliedState {
         Ok((entity.version, entity.at_ms, state))
     }
 
+    /// The cached entities that have an event which this build cannot decode.
+    pub fn with_unknown_events(&self) -> impl Iterator<Item = &EntityKey> {
+        self.entities.iter().filter(|(_, entity)| entity.has_unknown_event).map(|(key, _)| key)
+    }
+
     /// Passes an entity's state to `look`, without adding it to the cache. Returns the version and the result. `None`
     /// if the entity has no events or no readable state.
     pub fn with_state<R>(&self, key: &EntityKey, look: impl FnOnce(&State) -> R) -> Result<Option<(u64, R)>, Error> {
@@ -209,9 +232,9 @@ impl AppliedState {
     /// The applied state in encoded form. `None` if the entity has no events, or if its state cannot be encoded; the
     /// caller then folds the history.
     pub fn encoded_state(&mut self, key: &EntityKey) -> Result<(u64, Option<Versioned>), Error> {
-        let entity_type = self.registry.entity_type(&key.entity_type).cloned();
+        let registry = self.registry.clone();
         let entity = self.entity(key)?;
-        let state = match (&entity_type, &entity.state) {
+        let state = match (registry.entity_type(&key.entity_type), entity.state_for_callers(&registry)) {
             (Some(entity_type), Some(state)) if entity.version > 0 => entity_type.save(state).ok(),
             _ => None,
         };
@@ -256,10 +279,13 @@ impl AppliedState {
             self.unwritten_rows.add(&change.key);
         }
         if let (Some(entity_type), Some(state), false) = (&entity_type, &mut entity.state, change.events.is_empty()) {
-            let buffer = &mut self.event;
+            let (buffer, loss) = (&mut self.event, &mut entity.loss);
             let evolve = || match change.decoded.take() {
                 Some(events) => entity_type.evolve_owned(state, events),
-                None => change.events.iter().try_for_each(|event| entity_type.evolve(state, event.copy_into(buffer))),
+                None => change.events.iter().try_for_each(|event| {
+                    *loss = entity_type.evolve_checked(state, event.copy_into(buffer))?.max(*loss);
+                    Ok(())
+                }),
             };
             let folded = under_lock::run(Code::Evolve, &change.key, || guard("evolve", entity_type.name(), evolve));
             if !matches!(folded, Ok(Ok(()))) {

@@ -1,19 +1,20 @@
 //! Reads samples of a replica's stored entities, and finds those that this build would misread.
 //!
-//! The samples are the first entities of each type in the last checkpoint, and the last changes in the log after it.
+//! The samples are the first entities of each type, timers and tells in the last checkpoint, and the last changes in the
+//! log after it.
 //! This module writes nothing, and the replica need not be open.
 
 use super::standing::Stored;
 use crate::{
     replica::{
-        applied::checkpointed_index,
+        applied::{Delivery, Outgoing, Timer, checkpointed_index},
         entry::{self, Item},
         registry::{Registry, reading::StateReading},
-        rows::{decode, keys, overlay::Overlay},
+        rows::{RowKind, decode, keys, overlay::Overlay},
     },
     replication::log_store::stored_command,
 };
-use quorate_entity::{EntityKey, GroupId, Versioned};
+use quorate_entity::{Effect, EntityKey, GroupId, Versioned};
 use quorate_storage::{Error, Storage};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -38,6 +39,8 @@ pub enum Part {
     Placement,
     Event,
     State,
+    /// The command of a timer or a tell.
+    Command,
 }
 
 /// Collects the first misread entity for each type and part.
@@ -69,7 +72,25 @@ impl<'a> Sampler<'a> {
         if Stored::load(&**self.storage, group, rows.generation())?.bar.is_some() {
             return Ok(());
         }
-        self.registry.entity_types().try_for_each(|known| self.sample_type(&rows, known.name()))
+        self.registry.entity_types().try_for_each(|known| self.sample_type(&rows, known.name()))?;
+        self.sample_commands(&rows)
+    }
+
+    fn sample_commands(&mut self, rows: &Overlay) -> Result<(), Error> {
+        if self.decoded.is_empty() || !self.registry.has_app_types() {
+            return Ok(());
+        }
+        let first = |kind: RowKind| rows.scan(kind.prefix(), kind.end(), SAMPLES_MAX);
+        for (_, timer) in first(RowKind::Timer)? {
+            let Timer { entity, command, .. } = decode(&timer)?;
+            self.check_command(&entity, &command);
+        }
+        for (_, outgoing) in first(RowKind::Outbox)? {
+            if let Delivery::Tell { to, command } = decode::<Outgoing>(&outgoing)?.delivery {
+                self.check_command(&to, &command);
+            }
+        }
+        Ok(())
     }
 
     /// Reads the changes that are in no checkpoint yet.
@@ -85,6 +106,15 @@ impl<'a> Sampler<'a> {
                 self.check_placement(known.name(), &change.key, group);
                 if self.decoded.contains(known.name()) {
                     self.check_events(known.name(), &change.key, &change.events);
+                }
+                for effect in &change.effects {
+                    match effect {
+                        Effect::Schedule { command, .. } => self.check_command(&change.key, command),
+                        Effect::Tell { entity_type, id, command } => {
+                            self.check_command(&EntityKey::unchecked(entity_type, id.as_str()), command);
+                        }
+                        _ => {}
+                    }
                 }
             }
         }
@@ -117,7 +147,7 @@ impl<'a> Sampler<'a> {
     ) -> Result<(), Error> {
         let (_version, _forgotten, _at_ms, state): (u64, u64, u64, Option<Versioned>) = decode(record)?;
         let own_version = self.registry.entity_type(name).map(|known| known.state_version());
-        // A newer build has written it. The entity is refused as too new until this node is upgraded.
+        // A newer build has written it, or it is marked. Its events are folded again when it is needed.
         if state.as_ref().map(|state| state.version) > own_version {
             return Ok(());
         }
@@ -159,6 +189,22 @@ impl<'a> Sampler<'a> {
     fn check_events(&mut self, name: &'static str, key: &EntityKey, events: &[Versioned]) {
         if let Some(problem) = events.iter().find_map(|event| self.registry.misread_event(name, event)) {
             self.note(name, Part::Event, key, &problem);
+        }
+    }
+
+    fn check_command(&mut self, receiver: &EntityKey, command: &Versioned) {
+        let Some(known) = self.registry.entity_type(&receiver.entity_type) else { return };
+        let is_checked = self.decoded.contains(known.name()) && !known.is_built_in();
+        if is_checked
+            && command.version <= known.versions().command
+            && let Err(error) = known.check_command(command)
+        {
+            let problem = format!(
+                "the command of a stored timer or tell cannot be read ({error}); undo the change, or raise \
+                 `COMMAND_VERSION` and read version {} in `upcast_command`",
+                command.version
+            );
+            self.note(known.name(), Part::Command, receiver, &problem);
         }
     }
 

@@ -187,7 +187,7 @@ impl AppliedState {
         let damaged = |detail: String| Error::Corrupt { place: "a list".into(), detail };
         let key = EntityKey::new(entity_type, id).map_err(|e| damaged(e.to_string()))?;
         let registered = self.registry.entity_type(entity_type).cloned();
-        self.with_entity_without_rebuild(&key, |entity| match (&registered, &entity.state) {
+        self.with_entity_without_rebuild(&key, |entity| match (&registered, entity.state_for_callers(&self.registry)) {
             (Some(registered), Some(state)) => Ok((entity.version, registered.save_listed(state).ok())),
             _ => Ok((entity.version, None)),
         })

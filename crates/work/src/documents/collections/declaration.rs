@@ -21,6 +21,7 @@ pub enum Never {}
 
 impl Entity for Declaration {
     const TYPE: &'static str = "quorate_document_indexes";
+    const IS_BUILT_IN: bool = true;
     const LISTS_VERSION: u16 = 1;
     const SKIPS_UNDONE_VERSIONS: bool = true;
 

@@ -7,7 +7,7 @@
 //!
 //! The list rows of a pending entity show the version at which it was loaded. They are updated when its rebuild ends.
 
-use super::{AppliedState, Entity, EntityRecord, encode};
+use super::{AppliedState, Entity};
 use crate::{
     replica::{
         lists,
@@ -16,7 +16,7 @@ use crate::{
     },
     request::StoredEvent,
 };
-use quorate_entity::{EntityKey, Row};
+use quorate_entity::{EntityKey, Row, compare::Loss};
 use quorate_net::__private::supervision::guard;
 use quorate_storage::Error;
 use std::{collections::BTreeSet, sync::Arc};
@@ -57,6 +57,7 @@ pub struct Rebuild {
     /// `None` after a failure.
     state: Option<State>,
     has_unknown_event: bool,
+    loss: Option<Loss>,
     /// The last event that was folded.
     after: u64,
     rows_version: u64,
@@ -69,12 +70,13 @@ impl Rebuild {
     pub fn fold(&mut self, events: &[StoredEvent]) {
         for StoredEvent { sequence, event, .. } in events {
             let Some(state) = &mut self.state else { return };
-            let folded = guard("evolve", self.entity_type.name(), || self.entity_type.evolve(state, event));
-            if !matches!(folded, Ok(Ok(()))) {
+            let folded = guard("evolve", self.entity_type.name(), || self.entity_type.evolve_checked(state, event));
+            let Ok(Ok(loss)) = folded else {
                 tracing::error!(entity = %self.key, sequence, "an event cannot be folded");
                 (self.state, self.has_unknown_event) = (None, folded.is_ok());
                 return;
-            }
+            };
+            self.loss = self.loss.max(loss);
             if *sequence == self.rows_version {
                 self.rows = lists::of(&self.entity_type, &self.key, *sequence, state);
             }
@@ -181,8 +183,9 @@ impl AppliedState {
     /// A copy of an entity with a pending rebuild, with its state.
     pub(super) fn rebuilt_copy(&self, key: &EntityKey, entity: &Entity) -> Result<Entity, Error> {
         let rebuilt = self.fold_history(key, entity)?;
-        let (state, has_unknown_event) = rebuilt.map_or((None, false), |done| (done.state, done.has_unknown_event));
-        Ok(Entity { has_unknown_event, ..Entity::new(entity.version, entity.forgotten, entity.at_ms, state) })
+        let (state, has_unknown_event, loss) =
+            rebuilt.map_or((None, false, None), |done| (done.state, done.has_unknown_event, done.loss));
+        Ok(Entity { has_unknown_event, loss, ..Entity::new(entity.version, entity.forgotten, entity.at_ms, state) })
     }
 
     pub(in crate::replica) fn has_lists(&self, key: &EntityKey) -> bool {
@@ -197,6 +200,7 @@ impl AppliedState {
             needed: pending.alive.subscribe(),
             state: guard("default", entity_type.name(), || entity_type.empty()).ok(),
             has_unknown_event: false,
+            loss: None,
             after: entity.forgotten,
             rows_version: pending.rows_version,
             rows: Some(Vec::new()),
@@ -232,7 +236,7 @@ impl AppliedState {
         let key = &rebuild.key;
         let Some(entity) = self.entities.get_mut(key) else { return };
         (entity.state, entity.has_unknown_event) = (rebuild.state.take(), rebuild.has_unknown_event);
-        (entity.pending, entity.used) = (None, true);
+        (entity.loss, entity.pending, entity.used) = (rebuild.loss, None, true);
         self.rebuilds.waiting.remove(key);
         if !self.rebuilds.with_outdated_rows.remove(key) {
             return;
@@ -249,11 +253,10 @@ impl AppliedState {
 
     /// Writes a rebuilt state, so that the entity needs no further rebuild after it has left the cache.
     fn store_rebuilt(&mut self, rebuild: &Rebuild) -> Result<(), Error> {
-        if let Some(&Entity { version, forgotten, at_ms, state: Some(ref state), .. }) = self.entities.get(&rebuild.key)
-            && let Ok(state) = rebuild.entity_type.save(state)
+        if let Some(entity) = self.entities.get(&rebuild.key)
+            && let Ok(state @ Some(_)) = entity.save(Some(&rebuild.entity_type))
         {
-            let record = EntityRecord { version, forgotten, at_ms, state: Some(state) };
-            self.overlay.local().put(keys::entity(&rebuild.key), encode(&record)?);
+            self.overlay.local().put(keys::entity(&rebuild.key), entity.record(state)?);
         }
         Ok(())
     }

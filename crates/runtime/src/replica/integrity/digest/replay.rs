@@ -39,11 +39,9 @@ enum Progress {
 }
 
 impl Replays {
-    /// Leaves out Quorate's own types, as far as their folding would slow the scan down.
+    /// Leaves out Quorate's own types, whose folding would only slow the scan down.
     pub fn add(&mut self, key: EntityKey, entity_type: &Arc<dyn EntityType>, version: u64, stored: State) {
-        let is_own =
-            entity_type.name().starts_with('_') || entity_type.handles_erasure() || entity_type.is_predictable();
-        if !is_own && self.wrong.is_none() {
+        if !entity_type.is_built_in() && self.wrong.is_none() {
             let events = Scan::from(&keys::history(&key, 0));
             let entity_type = entity_type.clone();
             self.waiting.push_back(Replay { key, entity_type, version, stored, folded: None, events });

@@ -1,0 +1,92 @@
+//! Settles a command of which its owner knows only a part.
+//!
+//! NOTHING-IS-DROPPED: an owner never ignores a field. It returns its reading of the command, and the sender decides:
+//!
+//! | the rest of the command | the sender |
+//! |---|---|
+//! | has only default values, or was removed by a later build | sends the owner's reading |
+//! | needs a later build that may own the shard | moves the shard there, and sends the command again |
+//! | needs a build that must wait, or that no replica runs | reports `TooOld` |
+
+use super::Router;
+use crate::{
+    catalog::{Builds, CATALOG_ID, Catalog},
+    owner::{Ask, ShardRequest},
+    request::{Cause, CommandRequest, Consistency, PartlyRead, Query, QueryReply, QueryRequest},
+};
+use quorate_entity::{Entity, EntityKey, GroupId, Versioned, codec, compare::Loss};
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// The next step for a command that was read in part.
+pub(super) enum Next {
+    Send(Versioned),
+    /// The same command may succeed soon.
+    Repeat,
+    Refuse,
+}
+
+impl Router {
+    /// The builds in this node's copy of the catalog, with the present state of its own.
+    pub fn builds(&self) -> Arc<Builds> {
+        self.with_own_build(self.stored_builds())
+    }
+
+    fn with_own_build(&self, mut builds: Arc<Builds>) -> Arc<Builds> {
+        if self.registry().has_app_types() {
+            Arc::make_mut(&mut builds).declare(self.me(), &self.registry().declared_build());
+        }
+        builds
+    }
+
+    /// `build` is that of the owner.
+    pub(super) async fn settle_reading(
+        &self,
+        group: GroupId,
+        request: &CommandRequest,
+        (read, build): (PartlyRead, u64),
+        deadline: Instant,
+    ) -> Next {
+        let (command, known) = (&request.command, self.registry().entity_type(&request.key.entity_type));
+        // Any build may have stored a timer or a tell.
+        let judge = known.filter(|known| request.cause == Cause::Client || known.partly_read(command).is_none());
+        let is_empty = match judge {
+            Some(known) => known.is_same_command(command, &read.command),
+            None => read.loss == Loss::Blanks,
+        };
+        if is_empty {
+            return Next::Send(read.command);
+        }
+        let Some(builds) = self.latest_builds(deadline).await else { return Next::Repeat };
+        let Some(later) = builds.after(build) else { return Next::Repeat };
+        let own = self.registry().build_id();
+        let is_removed = match judge {
+            Some(_) => later.iter().all(|later| later.id != own),
+            None => !builds.may_have_successor(build),
+        };
+        if is_removed && read.command.version == command.version {
+            return Next::Send(read.command);
+        }
+        let (linked, replicas) = (self.hosting_nodes(), self.placement(group).map(|placement| placement.replicas));
+        let standing = builds.running().find(|running| running.id == build).map(|owner| builds.standing_of(owner));
+        let candidates = replicas.unwrap_or_default().into_iter().filter(|node| linked.contains(node));
+        let newest = candidates
+            .filter(|node| Some(builds.standing(*node)) >= standing)
+            .filter_map(|node| Some((later.iter().position(|later| builds.of(node) == Some(later))?, node)))
+            .max();
+        let Some((_, to)) = newest else { return Next::Refuse };
+        self.ask_node(to, ShardRequest { group, ask: Ask::KeepForLaterBuild }, deadline).await;
+        self.try_ask(&ShardRequest { group, ask: Ask::HandOver { to } }, 0, deadline).await;
+        Next::Repeat
+    }
+
+    /// A copy of the catalog may lack a build that has just started.
+    async fn latest_builds(&self, deadline: Instant) -> Option<Arc<Builds>> {
+        let key = EntityKey::new(Catalog::TYPE, CATALOG_ID).ok()?;
+        let request = QueryRequest { key, query: Query::State, consistency: Consistency::Linearizable };
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        let Ok(QueryReply::State(stored)) = self.query(request, timeout).await else { return None };
+        let state = codec::decode_as::<Catalog, <Catalog as Entity>::State>("state", &stored.state?.bytes).ok()?;
+        Some(self.with_own_build(state.later.builds.clone()))
+    }
+}
