@@ -15,7 +15,6 @@ pub(super) async fn declare(member: InCluster) {
         if !registry.has_app_types() && stored.of(member.node).is_none() {
             continue;
         }
-        registry.set_later_build(router.builds().runs_successor(registry.build_id()));
         let declared = registry.declared_build();
         if stored.is_changed_by(member.node, &declared) && router.supports(Feature::Rollouts) {
             // The view shows whether this has succeeded.

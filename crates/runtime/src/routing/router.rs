@@ -155,6 +155,7 @@ impl Router {
             if present.version > 0 && present.layouts != routes.layouts {
                 *self.0.grace_end.lock() = Some(deadline_after(SWITCH_GRACE));
             }
+            self.0.registry.follow_builds(&routes.builds);
             *present = routes;
             let now = &present.layouts;
             self.0.layouts.send_if_modified(|before| std::mem::replace(before, now.clone()) != *now);

@@ -1,7 +1,7 @@
 //! Describes this node's build of the app to the catalog.
 
 use super::{EntityType, Registry, partial::code_of};
-use crate::catalog::{Build, DeclaredBuild, Forms};
+use crate::catalog::{Build, Builds, DeclaredBuild, Forms};
 use quorate_entity::Effect;
 use std::{
     collections::BTreeMap,
@@ -62,7 +62,7 @@ impl Registry {
         self.later_build_runs.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn set_later_build(&self, runs: bool) {
-        self.later_build_runs.store(runs, Ordering::Relaxed);
+    pub(crate) fn follow_builds(&self, builds: &Builds) {
+        self.later_build_runs.store(!builds.is_empty() && builds.runs_successor(self.build_id()), Ordering::Relaxed);
     }
 }
