@@ -17,7 +17,7 @@ pub(super) fn rows(status: &Value) -> Vec<(&'static str, String)> {
         let (old, new) = (name(first, "the first build"), name(last, "the next build"));
         rows.push(("rollout", format!("{new} runs on {done} of {all} nodes: {}", nodes.join(", "))));
         rows.push(match status["rollout"]["way_back_open"] == true {
-            true => ("way back", format!("open: {old} reads everything that is stored")),
+            true => ("way back", format!("open: {old} knows all versions that are stored")),
             false => {
                 ("way back", format!("CLOSED: {old} cannot read some stored events or commands; finish the rollout"))
             }
@@ -47,7 +47,7 @@ mod tests {
         let shown = rows(&json!({"rollout": {"builds": builds, "way_back_open": true}, "unreadable": unreadable}));
         let expected = [
             ("rollout", "2.0 runs on 1 of 3 nodes: n3"),
-            ("way back", "open: 1.0 reads everything that is stored"),
+            ("way back", "open: 1.0 knows all versions that are stored"),
             ("UNREADABLE", "timer of payout/po_1: unknown variant"),
         ];
         assert_eq!(shown, expected.map(|(label, line)| (label, line.to_owned())));

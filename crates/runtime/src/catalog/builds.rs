@@ -114,7 +114,8 @@ impl Builds {
 
     /// False if no later build can have stored anything. A field that this build ignores was then removed on purpose.
     pub fn may_have_successor(&self, id: u64) -> bool {
-        self.runs_successor(id) || self.after(id).is_none_or(|later| later.iter().any(|later| later.has_stored))
+        let may_own = |build: &Build| self.is_running(build.id) && self.standing_of(build) != Standing::Ahead;
+        self.after(id).is_none_or(|later| later.iter().any(|later| later.has_stored || may_own(later)))
     }
 
     /// True if the build has the versions for everything that is stored.

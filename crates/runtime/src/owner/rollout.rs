@@ -4,7 +4,7 @@ use super::session::Session;
 use crate::{
     features::Feature,
     replica::{applied::dead_letters::shorten, registry::EntityType},
-    request::{CommandReply, CommandRequest, Unavailable},
+    request::{Cause, CommandReply, CommandRequest, Unavailable},
 };
 use parking_lot::Mutex;
 use quorate_entity::EntityKey;
@@ -91,6 +91,10 @@ pub(super) fn objection(
 ) -> Option<CommandReply> {
     if session.began.elapsed() < HAND_OVER_PATIENCE && would_lock_out_a_replica(session) {
         return Some(CommandReply::TryAgain);
+    }
+    // This build has just made that command from the job's outcome.
+    if matches!(request.cause, Cause::Task { .. }) {
+        return None;
     }
     let read = entity_type.partly_read(&request.command).filter(|_| session.others.supports(Feature::Rollouts))?;
     Some(CommandReply::PartlyRead { read: Box::new(read), build: session.machine.registry().build_id() })

@@ -31,7 +31,7 @@ use std::{
     any::{Any, TypeId, type_name},
     collections::{BTreeMap, BTreeSet, HashMap},
     marker::PhantomData,
-    sync::{Arc, atomic::AtomicBool},
+    sync::Arc,
 };
 
 /// An entity's state. Only its [`EntityType`] knows the type.
@@ -111,8 +111,8 @@ pub trait EntityType: Send + Sync + 'static {
     fn check_event(&self, event: &Versioned) -> Result<(), codec::Error>;
     /// Decodes a state. `None` if it has another version; fold the history instead.
     fn load(&self, stored: &Versioned) -> Result<Option<State>, codec::Error>;
-    /// False if the state that was loaded from `stored` lacks some of its fields.
-    fn is_whole(&self, state: &State, stored: &Versioned) -> bool;
+    /// True if the state that was loaded from `stored` has lost or gained a field.
+    fn has_other_fields(&self, state: &State, stored: &Versioned) -> bool;
     fn evolve(&self, state: &mut State, event: &Versioned) -> Result<(), codec::Error>;
     /// Like [`EntityType::evolve`]. Returns the part of the event that this build has ignored.
     fn evolve_checked(&self, state: &mut State, event: &Versioned) -> Result<Option<Loss>, codec::Error>;
@@ -269,11 +269,9 @@ impl<E: Entity> EntityType for Typed<E> {
         Ok(Some(Box::new(coded::<E, _>("decode", || codec::decode_as::<E, E::State>("state", bytes))?)))
     }
 
-    fn is_whole(&self, state: &State, stored: &Versioned) -> bool {
-        E::IS_BUILT_IN
-            || stored.version != E::STATE_VERSION
-            || !coded::<E, _>("encode", || Ok(partial::loss::<E, _>(self.state(state)?, &stored.bytes)))
-                .is_ok_and(|loss| loss.is_some())
+    fn has_other_fields(&self, state: &State, stored: &Versioned) -> bool {
+        let differs = || Ok(partial::has_other_fields::<E>(self.state(state)?, &stored.bytes));
+        stored.version == E::STATE_VERSION && coded::<E, _>("encode", differs).unwrap_or(false)
     }
 
     fn evolve_checked(&self, state: &mut State, event: &Versioned) -> Result<Option<Loss>, codec::Error> {
@@ -521,7 +519,7 @@ pub struct Registry {
     /// The first two types with the same name.
     ambiguous: Option<AmbiguousType>,
     app_version: Option<String>,
-    later_build_runs: Arc<AtomicBool>,
+    later_builds: Arc<build::LaterBuilds>,
     /// True if new shards serve nothing until a backup is restored.
     pub(crate) awaits_restore: bool,
     /// The types whose stored entities never prevent a start.

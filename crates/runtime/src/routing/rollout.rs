@@ -6,7 +6,8 @@
 //! |---|---|
 //! | has only default values, or was removed by a later build | sends the owner's reading |
 //! | needs a later build that may own the shard | moves the shard there, and sends the command again |
-//! | needs a build that must wait, or that no replica runs | reports `TooOld` |
+//! | is stored, and has only blank values of a build that no member runs any more | warns, and sends the owner's reading |
+//! | needs a build with higher versions, or that no replica runs | reports `TooOld` |
 
 use super::Router;
 use crate::{
@@ -50,11 +51,7 @@ impl Router {
         let (command, known) = (&request.command, self.registry().entity_type(&request.key.entity_type));
         // Any build may have stored a timer or a tell.
         let judge = known.filter(|known| request.cause == Cause::Client || known.partly_read(command).is_none());
-        let is_empty = match judge {
-            Some(known) => known.is_same_command(command, &read.command),
-            None => read.loss == Loss::Blanks,
-        };
-        if is_empty {
+        if judge.is_some_and(|known| known.is_same_command(command, &read.command)) {
             return Next::Send(read.command);
         }
         let Some(builds) = self.latest_builds(deadline).await else { return Next::Repeat };
@@ -71,10 +68,16 @@ impl Router {
         let standing = builds.running().find(|running| running.id == build).map(|owner| builds.standing_of(owner));
         let candidates = replicas.unwrap_or_default().into_iter().filter(|node| linked.contains(node));
         let newest = candidates
-            .filter(|node| Some(builds.standing(*node)) >= standing)
+            .filter(|node| Some(builds.standing(*node)) >= standing && self.registry().settings.may_own(*node))
             .filter_map(|node| Some((later.iter().position(|later| builds.of(node) == Some(later))?, node)))
             .max();
-        let Some((_, to)) = newest else { return Next::Refuse };
+        let Some((_, to)) = newest else {
+            if judge.is_some() || read.loss == Loss::Values || builds.runs_successor(build) {
+                return Next::Refuse;
+            }
+            tracing::warn!(entity = %request.key, "a timer or a tell loses the blank fields of a build that was taken back");
+            return Next::Send(read.command);
+        };
         self.ask_node(to, ShardRequest { group, ask: Ask::KeepForLaterBuild }, deadline).await;
         self.try_ask(&ShardRequest { group, ask: Ask::HandOver { to } }, 0, deadline).await;
         Next::Repeat

@@ -192,7 +192,13 @@ impl AppliedState {
         let state = match &stored {
             _ if version == 0 => guard("default", entity_type.name(), || entity_type.empty()).ok(),
             Some(stored) => match entity_type.load(stored) {
-                Ok(state) => state.filter(|state| entity_type.is_whole(state, stored)),
+                // NOTHING-IS-DROPPED: a later build may have added or removed a field.
+                Ok(Some(state))
+                    if self.registry.has_had_later_build() && entity_type.has_other_fields(&state, stored) =>
+                {
+                    None
+                }
+                Ok(state) => state,
                 Err(error) => {
                     tracing::error!(entity = %key, %error, "a stored state cannot be read; folding its history");
                     None

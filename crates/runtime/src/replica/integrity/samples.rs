@@ -9,7 +9,7 @@ use crate::{
     replica::{
         applied::{Delivery, Outgoing, Timer, checkpointed_index},
         entry::{self, Item},
-        registry::{Registry, reading::StateReading},
+        registry::{Registry, partial::marked_loss, reading::StateReading},
         rows::{RowKind, decode, keys, overlay::Overlay},
     },
     replication::log_store::stored_command,
@@ -147,7 +147,9 @@ impl<'a> Sampler<'a> {
     ) -> Result<(), Error> {
         let (_version, _forgotten, _at_ms, state): (u64, u64, u64, Option<Versioned>) = decode(record)?;
         let own_version = self.registry.entity_type(name).map(|known| known.state_version());
-        // A newer build has written it, or it is marked. Its events are folded again when it is needed.
+        // Its events are folded again when it is needed.
+        let state = state.filter(|state| marked_loss(state).is_none());
+        // A newer build has written it. The entity is refused as too new until this node is upgraded.
         if state.as_ref().map(|state| state.version) > own_version {
             return Ok(());
         }

@@ -5,8 +5,18 @@ use crate::catalog::{Build, Builds, DeclaredBuild, Forms};
 use quorate_entity::Effect;
 use std::{
     collections::BTreeMap,
-    sync::{Arc, atomic::Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
 };
+
+/// Facts about the builds that have appeared after this one.
+#[derive(Default)]
+pub(super) struct LaterBuilds {
+    one_runs: AtomicBool,
+    one_has_run: AtomicBool,
+}
 
 impl Registry {
     fn app_types(&self) -> impl Iterator<Item = &Arc<dyn EntityType>> {
@@ -59,10 +69,19 @@ impl Registry {
 
     /// True if a member runs a later build. Callers then fold a marked state themselves, because they may know more.
     pub(crate) fn has_later_build(&self) -> bool {
-        self.later_build_runs.load(Ordering::Relaxed)
+        self.later_builds.one_runs.load(Ordering::Relaxed)
+    }
+
+    /// True if a later build may have written a stored state, on this node or in a snapshot.
+    pub(crate) fn has_had_later_build(&self) -> bool {
+        self.later_builds.one_has_run.load(Ordering::Relaxed)
     }
 
     pub(crate) fn follow_builds(&self, builds: &Builds) {
-        self.later_build_runs.store(!builds.is_empty() && builds.runs_successor(self.build_id()), Ordering::Relaxed);
+        if !builds.is_empty() {
+            let (own, later) = (self.build_id(), &self.later_builds);
+            later.one_runs.store(builds.runs_successor(own), Ordering::Relaxed);
+            later.one_has_run.store(builds.after(own).is_some_and(|after| !after.is_empty()), Ordering::Relaxed);
+        }
     }
 }

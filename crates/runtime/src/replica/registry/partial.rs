@@ -39,6 +39,15 @@ pub(super) fn loss<E: Entity, T: Serialize + DeserializeOwned>(value: &T, bytes:
     compare::loss(again.as_ref(), read.as_ref()).is_none().then_some(loss)
 }
 
+/// True if a state has lost or gained a field when it was decoded from `bytes`.
+pub(super) fn has_other_fields<E: Entity>(state: &E::State, bytes: &[u8]) -> bool {
+    if const { E::IS_BUILT_IN || !matches!(E::CODEC, Codec::MessagePack) } {
+        return false;
+    }
+    let Ok(read) = codec::encode_state_in_buffer::<E>(state) else { return false };
+    compare::loss(read.as_ref(), bytes).or_else(|| compare::loss(bytes, read.as_ref())).is_some()
+}
+
 /// This build's reading of a command that has unknown fields or a higher version. `None` for any other command.
 pub(super) fn read_command<E: Entity>(command: &Versioned) -> Option<PartlyRead> {
     let is_newer = command.version > E::COMMAND_VERSION;
