@@ -291,8 +291,9 @@ def run_command(relay: Relay, *arguments: str) -> subprocess.CompletedProcess[st
 
 
 @pytest.mark.parametrize("first", [LOSE, LATE, BROKEN], ids=str)
-def test_command_names_the_key_that_repeats_it_once(relay, real, name, first):
-    real.send_task("mail", queue=name)
+def test_command_names_the_key_that_repeats_it_once(relay, app, name, first):
+    relay.play(PASS)
+    app.send_task("mail", queue=name)
     relay.play(NO_QUORUM)
     assert "may have been made" not in run_command(relay, "queues", "purge", name).stderr
     relay.play(first)

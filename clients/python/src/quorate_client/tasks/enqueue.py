@@ -19,7 +19,7 @@ PREFIXES_MAX = 1000
 
 async def enqueue(caller: Caller, task: bytes, key: str | None = None, *, queue: str = "") -> TaskInfo:
     """A generated key begins with the prefix that the cluster has named for `queue`. That saves a log entry."""
-    if key is not None and key.startswith(unanswered.PREFIX):
+    if isinstance(key, str) and key.startswith(unanswered.PREFIX):
         return await _repeat_shared(caller, task, key, queue)
     prefixes = caller.key_prefixes
     if caller.codec is not None:
