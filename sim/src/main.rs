@@ -33,6 +33,7 @@ mod planned;
 mod points;
 mod replicas;
 mod requests;
+mod rollouts;
 mod rush;
 mod settings;
 mod singleton;
@@ -264,5 +265,6 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     found.extend(wrong);
     found.extend(rush::check(seed).await);
     found.extend(split::check(seed).await);
+    found.extend(rollouts::check(&world, seed).await);
     (Summary { faults, backups, ..Summary::of(&history) }, found)
 }

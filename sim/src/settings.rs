@@ -19,12 +19,22 @@ pub struct Settings {
     pub has_short_journal: bool,
     /// True if the world has no faults: see [`crate::planned`].
     pub is_planned: bool,
+    /// True if the nodes run only the app of [`crate::rollouts`].
+    pub is_rollout: bool,
 }
 
 impl Settings {
     /// The settings of a cluster that a check starts for itself.
     pub fn fixed(founders: usize, round_trip: Duration, config: Config) -> Self {
-        Self { founders, round_trip, config, first_priority: 1, has_short_journal: false, is_planned: false }
+        Self {
+            founders,
+            round_trip,
+            config,
+            first_priority: 1,
+            has_short_journal: false,
+            is_planned: false,
+            is_rollout: false,
+        }
     }
 
     pub fn draw(seed: u64, founders: Option<usize>) -> Self {
@@ -52,7 +62,7 @@ impl Settings {
         let round_trip = Duration::from_millis(one_of(random, &[0, 0, 0, 0, 0, 0, 20, 100, 250, 300]));
         let first_priority = one_of(random, &[1, 1, 1, 1, 0, 2]);
         let has_short_journal = config.replication.entries_kept > 64 && one_of(random, &[false, true]);
-        Self { founders, round_trip, config, first_priority, has_short_journal, is_planned: false }
+        Self { founders, round_trip, config, first_priority, has_short_journal, is_planned: false, is_rollout: false }
     }
 
     /// The round trip is long enough for replies to be on their way, and short enough for the timeout of a write.
@@ -62,7 +72,7 @@ impl Settings {
         let Self { founders, mut config, first_priority, has_short_journal, .. } = Self::draw(seed, founders);
         // A lower limit would refuse some of the load.
         config.shard.checkpoint_bytes = config.shard.checkpoint_bytes.max(ByteSize::kib(32));
-        Self { founders, round_trip, config, first_priority, has_short_journal, is_planned: true }
+        Self { founders, round_trip, config, first_priority, has_short_journal, is_planned: true, is_rollout: false }
     }
 }
 

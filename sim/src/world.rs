@@ -10,6 +10,7 @@ use crate::{
     gateway::Gateway,
     index::Index,
     requests::Requests,
+    rollouts,
     settings::Settings,
     singleton::Singleton,
     violation,
@@ -17,7 +18,7 @@ use crate::{
 use axum::Router;
 use parking_lot::{Mutex, MutexGuard};
 use quorate::{
-    Cluster, Config,
+    Builder, Cluster, Config,
     cluster::{Clock, ClockHand},
     entity::NodeId,
 };
@@ -29,6 +30,8 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// Interval at which [`until`] looks at its condition.
 const POLL: Duration = Duration::from_millis(250);
+/// A part of the error with which a node refuses its build.
+const REFUSAL: &str = "this build would misread stored data";
 
 pub struct World {
     pub settings: Settings,
@@ -65,6 +68,8 @@ struct Slot {
     role: Role,
     /// The build of the app that it starts.
     build: u16,
+    /// The error with which its node has refused that build, in a rollout.
+    refusal: Option<String>,
     disk: Disk,
     /// The last time at which its state store was not at its usual speed.
     slow_at: Option<Instant>,
@@ -109,13 +114,15 @@ impl World {
 
     fn with(settings: Settings, seed: u64, gateway: Gateway) -> Arc<Self> {
         let has_short_journal = settings.has_short_journal;
+        let build = if settings.is_rollout { rollouts::OLD } else { CORRECTED };
         let slot = |i: usize| {
             let (clock, hand) = Clock::movable();
             let disk = Disk::new(seed.wrapping_mul(31).wrapping_add(i as u64), has_short_journal);
             let (slow_at, process, up) = (None, None, None);
             Mutex::new(Slot {
                 role: Role::Spare,
-                build: CORRECTED,
+                build,
+                refusal: None,
                 disk,
                 slow_at,
                 is_slow: false,
@@ -236,11 +243,15 @@ impl World {
         self.slot(i).build
     }
 
+    pub fn refusal(&self, i: usize) -> Option<String> {
+        self.slot(i).refusal.clone()
+    }
+
     /// Kills the node on a machine, and starts it with this build of the app.
     pub fn deploy(&self, i: usize, build: u16) {
         tracing::info!(node = i, build, "a deploy");
         let mut slot = self.slot(i);
-        slot.build = build;
+        (slot.build, slot.refusal) = (build, None);
         self.crash(i, &mut slot);
         self.start_if_wanted(i, &mut slot);
     }
@@ -298,7 +309,9 @@ impl World {
             tokio::select! {
                 biased;
                 () = process.cancelled() => {}
-                why = world.run(i, process.clone()) => if world.slot(i).role != Role::Leaver {
+                why = world.run(i, process.clone()) => if world.settings.is_rollout && why.contains(REFUSAL) {
+                    world.slot(i).refusal = Some(why);
+                } else if world.slot(i).role != Role::Leaver {
                     violation(format!("NODE ENDED: {}: {why}", name(i)));
                 },
             }
@@ -314,19 +327,8 @@ impl World {
         let (network, gossip) = (self.network.clone(), Some(self.gossip.clone()));
         let builder = Cluster::simulated(config, Environment { storage, network, gossip });
         let builder = if i == 0 { builder.owner_priority(self.settings.first_priority) } else { builder };
-        let builder = builder.clock(clock).app(quorate::shop::Shop::new().gateway(self.gateway.clone()));
-        let builder = builder
-            .app(quorate::work::Work::new())
-            .entity::<crate::tell_order::Notebook>()
-            .entity::<crate::damage::Canary>();
-        let mut builder = self.singleton.register(builder.entity::<Alarm>(), gone.clone());
-        if self.settings.is_planned {
-            builder = self.desks.register(builder);
-        }
-        if let Some(index) = &self.index {
-            builder = index.register(builder);
-        }
-        let cluster = match self.deploys.register(builder, i, build).start().await {
+        let builder = self.register(builder.clock(clock), i, build, gone.clone());
+        let cluster = match builder.start().await {
             Ok(cluster) => cluster,
             Err(error) => return error.to_string(),
         };
@@ -334,6 +336,26 @@ impl World {
         tracing::info!(node = i, "up");
         self.slot(i).up = Some(Up { cluster: cluster.clone(), router, build, gone, requests: TaskTracker::new() });
         cluster.failed().await
+    }
+
+    /// Adds the apps to a node.
+    fn register(&self, builder: Builder, i: usize, build: u16, gone: CancellationToken) -> Builder {
+        if self.settings.is_rollout {
+            return rollouts::register(builder, build);
+        }
+        let builder = builder.app(quorate::shop::Shop::new().gateway(self.gateway.clone()));
+        let builder = builder
+            .app(quorate::work::Work::new())
+            .entity::<crate::tell_order::Notebook>()
+            .entity::<crate::damage::Canary>();
+        let mut builder = self.singleton.register(builder.entity::<Alarm>(), gone);
+        if self.settings.is_planned {
+            builder = self.desks.register(builder);
+        }
+        if let Some(index) = &self.index {
+            builder = index.register(builder);
+        }
+        self.deploys.register(builder, i, build)
     }
 
     fn config(&self, i: usize, role: Role) -> Config {
