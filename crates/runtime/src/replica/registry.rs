@@ -31,7 +31,7 @@ use std::{
     any::{Any, TypeId, type_name},
     collections::{BTreeMap, BTreeSet, HashMap},
     marker::PhantomData,
-    sync::Arc,
+    sync::{Arc, atomic::AtomicBool},
 };
 
 /// An entity's state. Only its [`EntityType`] knows the type.
@@ -519,7 +519,7 @@ pub struct Registry {
     /// The first two types with the same name.
     ambiguous: Option<AmbiguousType>,
     app_version: Option<String>,
-    later_builds: Arc<build::LaterBuilds>,
+    has_successor: Arc<AtomicBool>,
     /// True if new shards serve nothing until a backup is restored.
     pub(crate) awaits_restore: bool,
     /// The types whose stored entities never prevent a start.

@@ -81,7 +81,7 @@ impl Entity {
 
     /// Its state, unless a caller with a later build may find more in the events.
     pub(in crate::replica) fn state_for_callers(&self, registry: &Registry) -> Option<&State> {
-        self.state.as_ref().filter(|_| self.loss.is_none() || !registry.has_later_build())
+        self.state.as_ref().filter(|_| self.loss.is_none() || !registry.has_successor())
     }
 
     /// Its encoded record, with the result of [`Entity::save`]. Callers leave out a state that cannot be encoded.
@@ -193,9 +193,7 @@ impl AppliedState {
             _ if version == 0 => guard("default", entity_type.name(), || entity_type.empty()).ok(),
             Some(stored) => match entity_type.load(stored) {
                 // NOTHING-IS-DROPPED: a later build may have added or removed a field.
-                Ok(Some(state))
-                    if self.registry.has_had_later_build() && entity_type.has_other_fields(&state, stored) =>
-                {
+                Ok(Some(state)) if self.registry.has_successor() && entity_type.has_other_fields(&state, stored) => {
                     None
                 }
                 Ok(state) => state,

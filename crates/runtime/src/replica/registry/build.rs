@@ -5,18 +5,8 @@ use crate::catalog::{Build, Builds, DeclaredBuild, Forms};
 use quorate_entity::Effect;
 use std::{
     collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, atomic::Ordering},
 };
-
-/// Facts about the builds that have appeared after this one.
-#[derive(Default)]
-pub(super) struct LaterBuilds {
-    one_runs: AtomicBool,
-    one_has_run: AtomicBool,
-}
 
 impl Registry {
     fn app_types(&self) -> impl Iterator<Item = &Arc<dyn EntityType>> {
@@ -67,21 +57,13 @@ impl Registry {
         }
     }
 
-    /// True if a member runs a later build. Callers then fold a marked state themselves, because they may know more.
-    pub(crate) fn has_later_build(&self) -> bool {
-        self.later_builds.one_runs.load(Ordering::Relaxed)
-    }
-
-    /// True if a later build may have written a stored state, on this node or in a snapshot.
-    pub(crate) fn has_had_later_build(&self) -> bool {
-        self.later_builds.one_has_run.load(Ordering::Relaxed)
+    /// True if a later build has run in the cluster. It may have written states, and its callers may know more fields.
+    pub(crate) fn has_successor(&self) -> bool {
+        self.has_successor.load(Ordering::Relaxed)
     }
 
     pub(crate) fn follow_builds(&self, builds: &Builds) {
-        if !builds.is_empty() {
-            let (own, later) = (self.build_id(), &self.later_builds);
-            later.one_runs.store(builds.runs_successor(own), Ordering::Relaxed);
-            later.one_has_run.store(builds.after(own).is_some_and(|after| !after.is_empty()), Ordering::Relaxed);
-        }
+        let is_followed = !builds.is_empty() && builds.after(self.build_id()).is_some_and(|later| !later.is_empty());
+        self.has_successor.store(is_followed, Ordering::Relaxed);
     }
 }
