@@ -101,7 +101,7 @@ fn rebuild_includes_events_that_arrive_meanwhile_and_is_stored() {
     assert_eq!((built_sum(&mut state), rows(&mut state)), (Some(16), vec![16]));
     checkpoint(&mut state);
     let stored = state.overlay.get(keys::LISTS).expect("readable").expect("written");
-    assert_eq!(stored, encode(&lists::Versions::from([("sum".to_owned(), 1)])).expect("encodes"));
+    assert_eq!(stored, crate::replica::rows::encode(&lists::Versions::from([("sum".to_owned(), 1)])).expect("encodes"));
     assert_eq!(built_sum(&mut open::<2, 1>(&storage)), Some(16));
 }
 
