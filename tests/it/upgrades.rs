@@ -50,6 +50,12 @@ async fn takes_effect(feature: Feature, last: &Node) -> bool {
             ask_shop(last, "PUT", "/v1/inventory/mgu", serde_json::json!({"on_hand": 1})).await;
             ask_shop(last, "DELETE", "/v1/inventory/mgu", serde_json::json!({})).await["deleted"] == true
         }
+        Feature::ShortCounts => {
+            ask_shop(last, "PUT", "/v1/inventory/vase", serde_json::json!({"on_hand": 2})).await;
+            let cart = serde_json::json!({"items": [{"sku": "vase", "quantity": 2}], "ttl": "1h"});
+            ask_shop(last, "POST", "/v1/reservations", cart).await;
+            ask_shop(last, "PATCH", "/v1/inventory/vase", serde_json::json!({"counted": 1})).await["missing"] == 1
+        }
         Feature::Retirement => successors::successor_has_new_versions(&last.cluster).await,
         Feature::TaskLetters => trials::oldest_letter_outlives_failed_tasks(last).await,
         Feature::UnshippedErasure => trials::erasure_takes_unshipped(last).await,

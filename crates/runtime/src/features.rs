@@ -40,6 +40,7 @@ macro_rules! features {
 features! {
     ReservationChanges = 7, "a change of a reservation's items";
     SkuRemoval = 7, "the removal of a SKU";
+    ShortCounts = 7, "a count of the shelf below the reserved and unshipped units";
     ActorFailed = 7, "the error that names the failure of a hosted actor";
     TaskLetters = 7, "the separate limit for the dead letters of tasks";
     UnshippedErasure = 7, "an erasure with `unshipped`";

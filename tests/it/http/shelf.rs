@@ -41,7 +41,6 @@ async fn count_leaves_sold_units_out_of_on_hand() {
         (counted.text("sku"), &counted.body["on_hand"], &counted.body["unshipped"]),
         (sku, &json!(6), &json!(4))
     );
-    assert_eq!(count(&shop, path, 3).await.is(409).text("reason"), "below-unshipped");
     let both = shop.send("PUT", path).json(&json!({"on_hand": 1, "counted": 1})).problem().await;
     assert_eq!(both, (422, "validation-failed".into(), "counted".into()));
 
@@ -144,6 +143,34 @@ async fn missing_units_are_taken_away_however_many_are_backordered() {
     let counted = post(&shop, &format!("{path}/adjustments"), &json!({"delta": -1, "reason": "count"})).await.is(200);
     assert_eq!((&counted.body["on_hand"], &counted.body["available"]), (&json!(2), &json!(-6)));
     assert_eq!(count(&shop, path, 1).await.is(200).body["available"], -7);
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn count_below_the_promised_units_is_accepted_and_missing_units_are_never_sold() {
+    let (shop, path) = (Shop::start(1).await, "/v1/inventory/mug");
+    let levels = |stock: &Value| json!([stock["on_hand"], stock["available"], stock["unshipped"], stock["missing"]]);
+    shop.send("PUT", path).json(&json!({"counted": 10})).await_answer().await.is(200);
+    let sold = sell(&shop, "mug", 4).await;
+    let cart = json!({"items": [{"sku": "mug", "quantity": 2}], "ttl": "1h"});
+    let cart = post(&shop, "/v1/reservations", &cart).await.is(201);
+
+    let counted = count(&shop, path, 1).await.is(200).body;
+    assert_eq!(levels(&counted), json!([2, 0, 4, 5]));
+    assert_eq!(count(&shop, path, 1).await.is(200).body, counted, "the same count changes nothing");
+    assert_eq!(shop.get("/v1/inventory").await_answer().await.is(200).body["data"][0], counted);
+
+    post(&shop, &format!("/v1/reservations/{}/release", cart.text("id")), &json!({})).await.is(200);
+    let released = shop.wait_until(path, "the cart has released its units", |stock| stock["reserved"] == 0).await;
+    assert_eq!(levels(&released), json!([0, 0, 4, 3]));
+    post(&shop, &format!("{sold}/cancel"), &units("mug", 1)).await.is(200);
+    let cancelled = |stock: &Value| levels(stock) == json!([0, 0, 3, 2]);
+    shop.wait_until(path, "the cancelled mug replaces a missing one", cancelled).await;
+    let delivered = post(&shop, &format!("{path}/adjustments"), &json!({"delta": 5, "reason": "delivery"})).await;
+    assert_eq!(levels(&delivered.is(200).body), json!([3, 3, 3, null]));
+
+    assert_eq!(levels(&count(&shop, path, 0).await.is(200).body), json!([0, 0, 3, 3]));
+    assert_eq!(levels(&count(&shop, path, 3).await.is(200).body), json!([0, 0, 3, null]));
     shop.stop().await;
 }
 

@@ -71,6 +71,13 @@ async fn a_count_includes_sold_units_for_any_sku() {
     browser.read_in("dialog", "1 unit will be taken away").await;
     browser.press("Correct").await;
     browser.read_in(LEVELS, "5 0 0 5 3 8").await;
+
+    browser.press(&format!("Correct {SKU}")).await;
+    browser.fill("Units on hand, as counted", "1").await;
+    browser.fill("Reason", "stolen").await;
+    browser.press("Correct").await;
+    browser.read_in(LEVELS, "0 0 0 0 3 1").await;
+    browser.read_in(LEVELS, "2 missing").await;
     assert_eq!(browser.errors, Vec::<String>::new());
     browser.close().await;
 }

@@ -249,6 +249,7 @@ class Stock(TypedDict):
     backorder_limit: int
     returned: NotRequired[int]
     unshipped: NotRequired[int]
+    missing: NotRequired[int]
     version: int
 
 

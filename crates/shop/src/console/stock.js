@@ -43,7 +43,7 @@ async function findStock({ find, only, after }) {
 }
 
 /** Sold units stay on the shelf until they are shipped. For a while after an upgrade, their number can be unknown. */
-const onShelf = (stock) => (typeof stock.unshipped === "number" ? stock.on_hand + stock.unshipped : null);
+const onShelf = (stock) => (typeof stock.unshipped === "number" ? stock.on_hand + stock.unshipped - (stock.missing ?? 0) : null);
 const unitsText = (units) => units?.toLocaleString() ?? "–";
 
 function stockTable(stocks) {
@@ -70,7 +70,8 @@ function noStockText({ find, only, after }) {
   return find || after ? "No SKU matches." : "No stock yet.";
 }
 
-function levelOf({ available }) {
+function levelOf({ available, missing }) {
+  if (missing > 0) return [`${missing.toLocaleString()} missing`, "bad"];
   if (available <= 0) return ["Out of stock", "bad"];
   return available <= lowLimit() ? ["Low", "warn"] : null;
 }
@@ -146,7 +147,10 @@ async function askToCorrect(shown) {
       if (onShelf(stock) !== expected) throw new Error("The units on the shelf have changed. Check your count, then confirm again.");
       const delta = deltaOf(form);
       if (delta === 0) return notify(`${sku}: the count is as expected.`);
-      await change("POST /v1/inventory/{sku}/adjustments", { id: sku, body: { delta, reason: form.get("reason") } });
+      // An adjustment takes only free units. The count itself records the rest as missing.
+      const adjusted = Math.max(delta, stock.reserved - stock.on_hand);
+      if (adjusted !== 0) await change("POST /v1/inventory/{sku}/adjustments", { id: sku, body: { delta: adjusted, reason: form.get("reason") } });
+      if (adjusted !== delta) await change("PATCH /v1/inventory/{sku}", { id: sku, body: { counted: Number(form.get("counted")) } });
       return notify(`${sku}: ${signed(delta)} units.`);
     },
   });
@@ -160,9 +164,10 @@ async function readStock(sku) {
 }
 
 function describeCorrection(stock, delta) {
-  const missing = stock.reserved - (stock.on_hand + delta);
-  if (missing > 0) return `Orders need ${count(missing, "more unit")} than you counted. Cancel those items first.`;
-  const free = stock.available + delta;
+  const gain = delta - (stock.missing ?? 0);
+  const missing = stock.reserved - (stock.on_hand + gain);
+  if (missing > 0) return `Orders need ${count(missing, "more unit")} than you counted. Nothing is on sale until you cancel those items or get new stock.`;
+  const free = stock.available + gain;
   const available = free < 0 ? `${count(-free, "unit is", "units are")} still missing for backorders.` : `${free.toLocaleString()} ${free === 1 ? "is" : "are"} available.`;
   if (delta === 0) return `The level stays as it is. ${available}`;
   return `${count(Math.abs(delta), "unit")} will be ${delta > 0 ? "added" : "taken away"}. Then ${available}`;

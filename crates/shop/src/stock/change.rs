@@ -7,7 +7,10 @@ pub use super::{
 
 use super::{Command, Rejection, Reply, Stock, StockView, Supply, sku, supply, survey};
 use quorate_entity::Condition;
-use quorate_runtime::cluster::{Answer, AskError, AskOptions, Cluster, Consistency, Receipt, Unavailable};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{Answer, AskError, AskOptions, Cluster, Consistency, Receipt, Unavailable},
+};
 
 /// A stock after a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,7 +35,7 @@ pub async fn set(
 ) -> Result<Changed, AskError<Rejection>> {
     let is_count = matches!(setting.units, Some(Units::Counted(_)));
     let condition = if is_count { learn_unshipped(cluster, sku, condition).await? } else { condition };
-    ask(cluster, sku, Command::Supply(Supply::Set(setting)), options, condition).await
+    ask(cluster, sku, Command::Supply(supply_of(cluster, setting)), options, condition).await
 }
 
 /// Adds units to a stock, or removes them.
@@ -67,9 +70,14 @@ pub async fn preview(cluster: &Cluster, sku: &str, setting: Setting) -> Result<C
     {
         found.state.shelf.track(survey.unshipped);
     }
-    let reply = supply::preview(&found.state, setting, &id).map_err(AskError::Rejected)?;
+    let reply = supply::preview(&found.state, supply_of(cluster, setting), &id).map_err(AskError::Rejected)?;
     let (view, outcome) = shown(sku, reply, found.version)?;
     Ok(Changed { view, outcome, replayed: false, receipt: None })
+}
+
+fn supply_of(cluster: &Cluster, setting: Setting) -> Supply {
+    let is_count = matches!(setting.units, Some(Units::Counted(_)));
+    if is_count && cluster.supports(Feature::ShortCounts) { Supply::Count(setting) } else { Supply::Set(setting) }
 }
 
 /// A count and a removal need the unshipped units. If the stock must learn them first, that event does not fail the
@@ -106,6 +114,9 @@ fn shown(sku: &str, reply: Reply, version: u64) -> Result<(StockView, Outcome), 
     let shown = match reply {
         Reply::Supplied { levels, unshipped, outcome } => {
             StockView::of_levels(sku, &levels, version).map(|view| (StockView { unshipped, ..view }, outcome))
+        }
+        Reply::Short { levels, unshipped, outcome, missing } => {
+            StockView::of_levels(sku, &levels, version).map(|view| (StockView { unshipped, missing, ..view }, outcome))
         }
         // Format 2 does not say whether anything changed.
         Reply::Levels(levels) => StockView::of_levels(sku, &levels, version)

@@ -98,6 +98,8 @@ pub enum Supply {
         /// Free text for the history.
         reason: String,
     },
+    /// Like `Set`, but a count below the reserved and unshipped units is accepted. The difference is then missing.
+    Count(Setting),
 }
 
 /// New levels. Those that are absent stay.
@@ -328,6 +330,13 @@ pub enum Event {
     },
     /// People removed the SKU. A `Put` or `Set` creates it again.
     Removed,
+    /// The number of missing units has changed, because of a new level or because free units have replaced them.
+    Missing {
+        /// Number of units that are missing now.
+        missing: u64,
+        /// Number of free units that have replaced missing ones. They are no longer on hand.
+        replaced: u64,
+    },
 }
 
 /// A stock's reply to a command.
@@ -346,6 +355,17 @@ pub enum Reply {
         unshipped: Option<u64>,
         /// Says if the stock was created, changed or left as it was.
         outcome: Outcome,
+    },
+    /// Like `Supplied`, from a stock with missing units.
+    Short {
+        /// The levels after the command.
+        levels: Levels,
+        /// Units that are sold and not shipped.
+        unshipped: Option<u64>,
+        /// Says if the stock was changed or left as it was.
+        outcome: Outcome,
+        /// Number of reserved or unshipped units that are not on the shelf.
+        missing: u64,
     },
 }
 

@@ -38,5 +38,6 @@ impl State {
         self.last_supply = 0;
         self.shelf.track(0);
         self.shelf.was_removed = true;
+        self.shelf.missing = 0;
     }
 }

@@ -1,6 +1,6 @@
 //! Request and response bodies of /v1/inventory.
 
-use super::{Command, Levels, ON_HAND_MAX, Setting, State, Stock, Units, sku};
+use super::{Command, Levels, ON_HAND_MAX, Setting, State, Stock, Units, shelf::is_zero, sku};
 use crate::{
     fields::{Checks, FieldError},
     openapi::delta,
@@ -150,9 +150,13 @@ pub struct StockView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unshipped: Option<u64>,
     /// Units that customers returned. Absent if there are none.
-    #[serde(default, skip_serializing_if = "is_none")]
+    #[serde(default, skip_serializing_if = "is_zero")]
     #[schema(value_type = Option<u64>)]
     pub returned: u64,
+    /// Reserved or unshipped units that the last count has not found. Absent if there are none.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    #[schema(value_type = Option<u64>)]
+    pub missing: u64,
     /// Increases with every change. It is also the `ETag`.
     pub version: u64,
 }
@@ -253,7 +257,8 @@ impl Shown for Stock {
 impl StockView {
     /// `None` for a SKU that was never put.
     pub fn of(sku: &str, state: &State, version: u64) -> Option<Self> {
-        Self::of_levels(sku, &state.levels, version).map(|view| Self { unshipped: state.unshipped(), ..view })
+        let view = Self::of_levels(sku, &state.levels, version)?;
+        Some(Self { unshipped: state.unshipped(), missing: state.shelf.missing, ..view })
     }
 
     /// From the reply to `Put` or `Adjust`.
@@ -268,11 +273,8 @@ impl StockView {
             backorder_limit: levels.backorder_limit,
             unshipped: levels.unshipped(),
             returned: levels.returned,
+            missing: 0,
             version,
         })
     }
-}
-
-fn is_none(units: &u64) -> bool {
-    *units == 0
 }

@@ -9,6 +9,8 @@ use quorate_entity::{Context, Decision, Effect};
 pub(super) struct StockDraft<'a> {
     state: &'a State,
     pub levels: Levels,
+    /// Number of reserved or unshipped units that are not on the shelf.
+    pub missing: u64,
     /// Number of open reservations.
     pub open: usize,
     /// An owner in the state's queue that leaves it with this decision.
@@ -20,7 +22,7 @@ pub(super) struct StockDraft<'a> {
 impl<'a> StockDraft<'a> {
     pub fn of(state: &'a State) -> Self {
         let (levels, open) = (state.levels, state.open.len());
-        Self { state, levels, open, gone: None, events: Vec::new(), effects: Vec::new() }
+        Self { state, levels, missing: state.shelf.missing, open, gone: None, events: Vec::new(), effects: Vec::new() }
     }
 
     /// Commits the units that an owner holds, if it holds any.
@@ -67,8 +69,19 @@ impl<'a> StockDraft<'a> {
         self.events.push(Event::BackorderedTentatively { owner: owner.clone(), quantity, done });
     }
 
+    /// Replaces missing units by free ones, so that nobody else can buy those.
+    fn replace_missing(&mut self) {
+        let replaced = self.missing.min(self.levels.free());
+        self.levels.adjust(-(replaced as i64));
+        self.missing -= replaced;
+        self.events.push(Event::Missing { missing: self.missing, replaced });
+    }
+
     /// Serves the queue in order, as far as the free units suffice. Never skips an owner.
     pub fn serve(mut self, context: &Context<'_>) -> Self {
+        if self.missing != self.state.shelf.missing || (self.missing > 0 && self.levels.free() > 0) {
+            self.replace_missing();
+        }
         let mut owners = Vec::new();
         let waiting = self.state.waiting.iter().filter(|waiting| self.gone.as_ref() != Some(&waiting.owner));
         for waiting in waiting {

@@ -25,6 +25,9 @@ pub struct Shelf {
     /// True if the SKU was ever removed, even if it was created again.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) was_removed: bool,
+    /// Reserved or unshipped units that the last count has not found. Units that become free replace them first.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(super) missing: u64,
 }
 
 /// The unshipped units of a SKU, added up from its orders.
@@ -42,7 +45,7 @@ impl Shelf {
     }
 
     pub(super) fn without_parcels(&self) -> Self {
-        Self { unshipped: self.unshipped, ..Self::default() }
+        Self { unshipped: self.unshipped, missing: self.missing, ..Self::default() }
     }
 
     /// Begins to keep track, unless the stock does already.
@@ -99,4 +102,8 @@ pub(super) fn track(state: &State, survey: Survey) -> Decision<Stock> {
     let unshipped = (survey.unshipped + state.levels.committed).saturating_sub(survey.committed);
     let is_needed = state.levels.listed && !state.shelf.is_tracked();
     Decision::accept(Vec::from_iter(is_needed.then_some(Event::Tracked { unshipped })), Reply::Ack)
+}
+
+pub(super) fn is_zero(units: &u64) -> bool {
+    *units == 0
 }

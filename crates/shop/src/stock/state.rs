@@ -120,6 +120,10 @@ impl State {
         match event {
             Event::Put { on_hand, backorder_limit, .. } => self.put(*on_hand, *backorder_limit),
             Event::Removed => self.remove(),
+            Event::Missing { missing, replaced } => {
+                self.levels.adjust(-(*replaced as i64));
+                self.shelf.missing = *missing;
+            }
             Event::Adjusted { delta, .. } => {
                 self.levels.adjust(*delta);
                 self.last_supply = self.version;
@@ -209,6 +213,8 @@ impl State {
             Err(format!("backordered is {backordered}, the backorders add up to {waiting}"))
         } else if reserved > on_hand {
             Err(format!("reserved is {reserved}, on hand are {on_hand}"))
+        } else if self.shelf.missing > 0 && reserved < on_hand {
+            Err(format!("{} are missing, but {} are free", self.shelf.missing, on_hand - reserved))
         } else if i128::from(on_hand) != balance {
             Err(format!("on hand are {on_hand}, supplied {supplied} + returned {returned} − committed {committed}"))
         } else {

@@ -20,7 +20,8 @@ pub(super) fn decide_plain(state: &State, supply: Supply, context: &Context<'_>)
 
 pub(super) fn decide(state: &State, supply: Supply, context: &Context<'_>) -> Decision<Stock> {
     let counted = match supply {
-        Supply::Set(Setting { units: Some(Units::Counted(counted)), .. }) => Some(counted),
+        Supply::Set(Setting { units: Some(Units::Counted(counted)), .. })
+        | Supply::Count(Setting { units: Some(Units::Counted(counted)), .. }) => Some(counted),
         _ => None,
     };
     let mut draft = match draft(state, supply, context) {
@@ -38,14 +39,17 @@ pub(super) fn decide(state: &State, supply: Supply, context: &Context<'_>) -> De
     {
         *event = Event::Set { on_hand, backorder_limit, previous, counted };
     }
-    let reply = Reply::Supplied { levels: draft.levels, unshipped: state.unshipped(), outcome };
+    let reply = match draft.missing {
+        0 => Reply::Supplied { levels: draft.levels, unshipped: state.unshipped(), outcome },
+        missing => Reply::Short { levels: draft.levels, unshipped: state.unshipped(), outcome, missing },
+    };
     draft.accept_with(reply)
 }
 
-/// The reply that a setting would get.
-pub(super) fn preview(state: &State, setting: Setting, id: &str) -> Result<Reply, Rejection> {
+/// The reply that a change would get.
+pub(super) fn preview(state: &State, supply: Supply, id: &str) -> Result<Reply, Rejection> {
     let context = Context { id, version: state.version, now_ms: 0, random: 0 };
-    match decide(state, Supply::Set(setting), &context) {
+    match decide(state, supply, &context) {
         Decision::Accept { reply, .. } => Ok(reply),
         Decision::Reject(rejection) => Err(rejection),
     }
@@ -53,12 +57,25 @@ pub(super) fn preview(state: &State, setting: Setting, id: &str) -> Result<Reply
 
 fn draft<'a>(state: &'a State, supply: Supply, context: &Context<'_>) -> Result<StockDraft<'a>, Rejection> {
     match supply {
-        Supply::Set(setting) => set(state, setting, context),
+        Supply::Set(setting) => set(state, setting, 0, context),
+        Supply::Count(setting) => set(state, setting, missing_units(state, setting), context),
         Supply::Adjust { delta, reason } => adjust(state, delta, reason, context),
     }
 }
 
-fn set<'a>(state: &'a State, setting: Setting, context: &Context<'_>) -> Result<StockDraft<'a>, Rejection> {
+/// The number of reserved and unshipped units that a count lacks.
+fn missing_units(state: &State, setting: Setting) -> u64 {
+    let Some(Units::Counted(counted)) = setting.units else { return 0 };
+    (state.levels.reserved + state.unshipped().unwrap_or(0)).saturating_sub(counted)
+}
+
+/// The `missing` units are added to a count, because their owners keep them.
+fn set<'a>(
+    state: &'a State,
+    setting: Setting,
+    missing: u64,
+    context: &Context<'_>,
+) -> Result<StockDraft<'a>, Rejection> {
     if !setting.create && !state.levels.listed {
         return Err(Rejection::NotFound);
     }
@@ -69,7 +86,7 @@ fn set<'a>(state: &'a State, setting: Setting, context: &Context<'_>) -> Result<
         Some(Units::OnHand(on_hand)) => on_hand,
         Some(Units::Counted(counted)) => {
             let unshipped = state.unshipped().ok_or(Rejection::UnshippedUnknown)?;
-            counted.checked_sub(unshipped).ok_or(Rejection::BelowUnshipped { counted, unshipped })?
+            (counted + missing).checked_sub(unshipped).ok_or(Rejection::BelowUnshipped { counted, unshipped })?
         }
     };
     if on_hand > ON_HAND_MAX {
@@ -80,8 +97,11 @@ fn set<'a>(state: &'a State, setting: Setting, context: &Context<'_>) -> Result<
     }
     let backorder_limit = setting.backorder_limit.unwrap_or(draft.levels.backorder_limit);
     draft.levels.put(on_hand, backorder_limit);
+    if setting.units.is_some() {
+        draft.missing = missing;
+    }
     // A repeated PUT changes nothing and records no event.
-    if draft.levels == state.levels {
+    if draft.levels == state.levels && draft.missing == state.shelf.missing {
         return Ok(draft);
     }
     draft.events.push(Event::Put { on_hand, backorder_limit, previous: state.last_supply });

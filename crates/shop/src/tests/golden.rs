@@ -257,6 +257,7 @@ fn stock_events() -> Vec<stock::Event> {
         BackorderedTentatively { owner: order(), quantity: 2, done: 1 },
         Removed,
         Released { owner: Owner::addition("res_1") },
+        Missing { missing: 2, replaced: 1 },
     ]
 }
 

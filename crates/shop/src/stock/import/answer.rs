@@ -68,6 +68,9 @@ pub struct ImportedRow {
     pub on_hand: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unshipped: Option<u64>,
+    /// Reserved or unshipped units that the count has not found. Absent if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missing: Option<u64>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, ToSchema)]
@@ -89,7 +92,9 @@ pub struct NotedRow {
 
 impl ImportedStock {
     pub(super) fn add(&mut self, row: &Row, Changed { view, outcome, .. }: Changed) {
-        let shown = ImportedRow { line: row.line, sku: view.sku, on_hand: view.on_hand, unshipped: view.unshipped };
+        let missing = Some(view.missing).filter(|missing| *missing > 0);
+        let shown =
+            ImportedRow { line: row.line, sku: view.sku, on_hand: view.on_hand, unshipped: view.unshipped, missing };
         self.imported += 1;
         if row.units.is_some() && !row.is_count && view.unshipped != Some(0) {
             self.unshipped.add(shown.clone());
