@@ -33,6 +33,7 @@ pub struct Notice {
 impl Entity for Announcement {
     const TYPE: &'static str = "webhook_announcement";
     const IS_BUILT_IN: bool = true;
+    const IS_INTERNAL: bool = true;
     const HANDLES_ERASURE: bool = true;
     const CODEC: Codec = Codec::Bincode;
 

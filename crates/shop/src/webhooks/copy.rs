@@ -140,6 +140,7 @@ pub struct Seen {
 impl Entity for Copies {
     const TYPE: &'static str = "webhook_copies";
     const IS_BUILT_IN: bool = true;
+    const IS_INTERNAL: bool = true;
     const CODEC: Codec = Codec::Bincode;
 
     type State = BTreeMap<String, u64>;

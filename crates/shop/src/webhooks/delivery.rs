@@ -200,6 +200,7 @@ pub enum Never {}
 impl Entity for Delivery {
     const TYPE: &'static str = "webhook_delivery";
     const IS_BUILT_IN: bool = true;
+    const IS_INTERNAL: bool = true;
     const HANDLES_ERASURE: bool = true;
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 1;

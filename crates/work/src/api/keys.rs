@@ -31,6 +31,7 @@ pub struct RequestKey;
 impl Entity for RequestKey {
     const TYPE: &'static str = "request_key";
     const IS_BUILT_IN: bool = true;
+    const IS_INTERNAL: bool = true;
     const CODEC: Codec = Codec::Bincode;
 
     type State = ();

@@ -52,6 +52,7 @@ impl Kind {
 impl Entity for Sweeps {
     const TYPE: &'static str = "queue_sweeps";
     const IS_BUILT_IN: bool = true;
+    const IS_INTERNAL: bool = true;
     const HANDLES_ERASURE: bool = true;
     const LISTS_VERSION: u16 = 1;
 
