@@ -9,7 +9,7 @@
 
 ARG BINARY=compiled
 
-FROM rust:1-slim-bookworm AS build
+FROM rust:1.100-slim-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends make
 WORKDIR /src
 COPY . .

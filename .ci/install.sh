@@ -2,7 +2,7 @@
 
 # Programs that come from conda-forge or crates.io are installed here.
 programs=$PWD/target/ci
-export PATH=$programs/bin:$PATH:/usr/sbin:/sbin
+export PATH=$programs/bin:$programs-node/bin:$PATH:/usr/sbin:/sbin
 
 as_root() { if ((EUID == 0)); then "$@"; else sudo --preserve-env=DEBIAN_FRONTEND "$@"; fi; }
 has() { command -v "$1" >/dev/null; }
@@ -28,6 +28,14 @@ need_prometheus() {
     (cd "$unpacked" && apt-get download -qq prometheus && dpkg -x prometheus_*.deb .)
     as_root install "$unpacked"/usr/bin/{promtool,prometheus} /usr/local/bin/
     rm -r "$unpacked"
+}
+
+# Debian's Node.js is too old.
+need_node() {
+    local version=26
+    if has node && (($(node --print 'parseInt(process.versions.node)') >= version)); then return; fi
+    has micromamba || { echo "error: install micromamba, or Node.js $version" >&2; return 1; }
+    micromamba create --yes --quiet --prefix "$programs-node" --channel conda-forge "nodejs=$version"
 }
 
 need_cargo_deny() {
@@ -63,27 +71,12 @@ need_postgresql_versions() {
     done
 }
 
-# Without its dependencies, which are another C compiler.
-need_oldest_rust() {
-    local version prefix
-    version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-    prefix=$programs-rust-$version
-    PATH=$prefix/bin:$PATH
-    [[ ! -x $prefix/bin/rustc ]] || return 0
-    has micromamba || { echo "error: install micromamba, or Rust $version in $prefix" >&2; return 1; }
-    micromamba create --yes --quiet --no-deps --prefix "$prefix" --channel conda-forge \
-        "rust=$version" "rust-std-$(uname -m)-unknown-linux-gnu=$version"
-}
-
-# conda-forge has the standard libraries of other systems only for some versions of Rust.
 need_cross_compilers() { # TARGET...
-    local version=1.94 prefix target libraries=()
-    prefix=$programs-cross-$version
-    PATH=$prefix/bin:$prefix-zig/bin:$prefix-zigbuild/bin:$PATH
+    local prefix=$programs-cross
+    rustup target add "$@"
+    PATH=$prefix-zig/bin:$prefix-zigbuild/bin:$PATH
     [[ ! -x $prefix-zigbuild/bin/cargo-zigbuild ]] || return 0
     has micromamba || { echo "error: install micromamba" >&2; return 1; }
-    for target in "$(uname -m)-unknown-linux-gnu" "$@"; do libraries+=("rust-std-$target=$version"); done
-    micromamba create --yes --quiet --no-deps --prefix "$prefix" --channel conda-forge "rust=$version" "${libraries[@]}"
     micromamba create --yes --quiet --prefix "$prefix-zig" --channel conda-forge zig=0.15
     python3 -m pip install --quiet --no-deps --target "$prefix-zigbuild" "cargo-zigbuild==0.24.1"
 }
@@ -110,10 +103,11 @@ install_build_tools() {
 }
 
 install_programs() {
-    need curl:curl nft:nftables ip:iproute2 unshare:util-linux haproxy:haproxy chromium:chromium npm:npm \
+    need curl:curl nft:nftables ip:iproute2 unshare:util-linux haproxy:haproxy chromium:chromium \
         faketime:faketime valgrind:valgrind jq:jq pgbouncer:pgbouncer openssl:openssl
     python3 -c 'import ensurepip, venv' 2>/dev/null || apt_install python3 python3-venv
     compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || apt_install postgresql
+    need_node
     need_prometheus
     need_cargo_deny
 }

@@ -25,7 +25,7 @@ jobs:
     timeout-minutes: 90
     # The stages install Debian's packages, and make namespaces and a Docker engine of their own.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --volume /tmp
     strategy:
       fail-fast: false

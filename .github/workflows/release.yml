@@ -25,7 +25,7 @@ jobs:
           - { runner: ubuntu-24.04-arm, machine: aarch64 }
     runs-on: ${{ matrix.runner }}
     # A binary needs at most the glibc that it was linked with. The Dockerfile uses the same Debian.
-    container: rust:1-bookworm
+    container: rust:1.100-bookworm
     env:
       ARCHIVE: quorate-${{ github.ref_name }}-${{ matrix.machine }}-linux.tar.gz
       MACHINE: ${{ matrix.machine }}

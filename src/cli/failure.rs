@@ -42,7 +42,6 @@ impl Failure {
     }
 
     /// 2 for bad usage, 3 for an unavailable cluster, and 1 for all other failures.
-    #[must_use]
     pub fn exit_code(&self) -> ExitCode {
         ExitCode::from(match self {
             Self::Operation(_) | Self::Refused(_) => 1,

@@ -15,7 +15,7 @@ ORDER = '{"items":[{"sku":"SKU","qty":1}],"payment":{"method":"card"}}'
 
 def install(folder: Path) -> None:
     folder.mkdir(parents=True, exist_ok=True)
-    for file in ("package.json", "orders.js", "node20.mjs"):
+    for file in ("package.json", "orders.js"):
         shutil.copy(HERE / "restate" / file, folder)
     if not (folder / "node_modules").exists():
         # The only install script reports the download to a third party.
@@ -49,7 +49,7 @@ def orders(folder: Path, tools: Path, seconds: int) -> list[Figure]:
     with Servers(folder) as servers:
         start(servers, tools)
         service = {"PORT": str(SERVICE), "NODE_ENV": "production", "RESTATE_LOGGING": "ERROR"}
-        servers.start("service", "node", "--import", tools / "node20.mjs", tools / "orders.js", env=service)
+        servers.start("service", "node", tools / "orders.js", env=service)
         register(SERVICE)
         retry_until("an order is placed", lambda: post(f"{URL}/order/first/place", ORDER))
         return [

@@ -99,8 +99,7 @@ def first_environment() -> dict[str, str]:
 def app_settings() -> dict[str, str]:
     """These make the build of a reader's app quicker. They do not change the versions that Cargo chooses."""
     return {
-        # Programs go where the pages say, and compiled dependencies stay for the next run. Cargo 1.90 ignores the
-        # second variable, and compiles everything again.
+        # Programs go where the pages say, and compiled dependencies stay for the next run.
         "CARGO_TARGET_DIR": "target",
         "CARGO_BUILD_BUILD_DIR": str(ROOT / "target"),
         "CARGO_PROFILE_DEV_DEBUG": "false",

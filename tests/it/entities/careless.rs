@@ -80,7 +80,6 @@ fn networked(dir: &Path, address: &str) -> Builder {
 }
 
 /// Starts a node as soon as its directory and its ports are free, and adds 1.
-#[expect(clippy::print_stdout, reason = "a failed test shows why the node did not start")]
 async fn start_and_add(dir: &Path, address: &str) -> (Cluster, i64) {
     let mut started = None;
     until("the directory and the ports", async || {

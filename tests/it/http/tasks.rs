@@ -188,9 +188,7 @@ async fn the_shop_leaves_no_dead_letters_when_its_gateway_loses_answers() {
 
 /// `quorate …` against this node: exit code, stdout, stderr.
 pub(super) async fn quorate(url: &str, arguments: &[&str]) -> (Option<i32>, String, String) {
-    // This test is PROFILE/deps/it-HASH. With a path that is compiled in, each checkout would compile it again.
-    let own = std::env::current_exe().expect("a path");
-    let mut command = tokio::process::Command::new(own.ancestors().nth(2).expect("two directories up").join("quorate"));
+    let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_quorate"));
     let output = command.args(arguments).args(["--url", url]).kill_on_drop(true).output().await.expect("it runs");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     (output.status.code(), text(&output.stdout), text(&output.stderr))

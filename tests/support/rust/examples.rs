@@ -1,14 +1,12 @@
 //! The programs in examples/.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
 /// The example's binary, built if it is not up to date. (`cargo test` builds all of them before.)
 pub async fn example(name: &str) -> PathBuf {
-    // This test is TARGET/PROFILE/deps/NAME-HASH.
-    let own = std::env::current_exe().expect("a path");
-    let profile_dir = own.ancestors().nth(2).expect("two directories up");
-    let target_dir = profile_dir.parent().expect("three directories up");
+    let profile_dir = Path::new(env!("CARGO_BIN_EXE_quorate")).parent().expect("TARGET/PROFILE");
+    let target_dir = profile_dir.parent().expect("TARGET");
     let profile = if profile_dir.ends_with("release") { "release" } else { "dev" };
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut build = Command::new(cargo);

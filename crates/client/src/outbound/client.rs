@@ -136,7 +136,7 @@ impl Client {
                 (false, _) => tls_config(RootCertStore::empty())?,
             };
             let builder = reqwest::Client::builder()
-                .use_preconfigured_tls(tls)
+                .tls_backend_preconfigured(tls)
                 .connect_timeout(self.connect_timeout)
                 .pool_max_idle_per_host(IDLE_MAX)
                 .pool_idle_timeout(self.idle_time_max)
@@ -267,7 +267,7 @@ mod tests {
     async fn guard_holds_for_each_spelling_of_an_address_with_and_without_a_proxy() {
         let ((url, count), (proxy, proxy_count)) = (server(1).await, server(1).await);
         let guarded = |allowed: &[_]| client().with_guard(Guard::new(allowed, "n1"));
-        let proxied = Client { proxies: Some(Box::new(Matcher::builder().http(proxy).build())), ..guarded(&[]) };
+        let proxied = Client { proxies: Some(Box::new(Matcher::builder().http(proxy).build_lossy())), ..guarded(&[]) };
         for client in [guarded(&[]), proxied] {
             for host in ["127.0.0.1", "localhost", "a.localhost", "2130706433", "0x7f.1", "[::ffff:127.0.0.1]"] {
                 let refused = client.exchange(request(&url.replace("127.0.0.1", host), 1)).await;

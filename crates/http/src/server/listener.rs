@@ -41,7 +41,7 @@ const REPLACED_WAIT: Duration = Duration::from_millis(50);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 static ACCEPT_FAILED: Limited = Limited::new();
 /// Minimum size of a response that is compressed, in bytes. A smaller one fits into one packet anyway.
-const COMPRESSED_BYTES_MIN: u16 = 1024;
+const COMPRESSED_BYTES_MIN: u64 = 1024;
 /// Backups. They can have many gigabytes, and many clients accept compression without being asked to.
 const NOT_COMPRESSED: &str = "application/octet-stream";
 

@@ -1,7 +1,7 @@
 //! A store that can be closed while handles of its node still exist, so that its directory can be opened again.
 
 use bytes::Bytes;
-use parking_lot::RwLock;
+use parking_lot::RecursiveRwLock;
 use quorate_entity::GroupId;
 use quorate_storage::{
     DiskSpace, Done, EntryRecord, Error, GroupState, PurgeStep, StateChanges, StateRead, Storage, Write,
@@ -10,13 +10,13 @@ use std::{ops::Range, sync::Arc};
 
 /// Passes all calls to a store until it is closed. After that, reads and writes fail.
 pub(super) struct ClosableStorage {
-    open: RwLock<Option<Arc<dyn Storage>>>,
+    open: RecursiveRwLock<Option<Arc<dyn Storage>>>,
     space: DiskSpace,
 }
 
 impl ClosableStorage {
     pub fn new(storage: Arc<dyn Storage>) -> Self {
-        Self { space: storage.space().clone(), open: RwLock::new(Some(storage)) }
+        Self { space: storage.space().clone(), open: RecursiveRwLock::new(Some(storage)) }
     }
 
     /// Blocks until the queued writes are complete and the directory is released.
@@ -27,7 +27,7 @@ impl ClosableStorage {
     }
 
     fn with<T>(&self, call: impl FnOnce(&dyn Storage) -> T) -> Result<T, Error> {
-        self.open.read_recursive().as_deref().map(call).ok_or_else(closed)
+        self.open.read().as_deref().map(call).ok_or_else(closed)
     }
 }
 
@@ -43,14 +43,14 @@ impl StateRead for ClosableStorage {
 
 impl Storage for ClosableStorage {
     fn submit(&self, write: Write, done: Done) {
-        match self.open.read_recursive().as_deref() {
+        match self.open.read().as_deref() {
             Some(storage) => storage.submit(write, done),
             None => done(Err(closed())),
         }
     }
 
     fn submit_state(&self, changes: Box<dyn StateChanges>, done: Done) {
-        match self.open.read_recursive().as_deref() {
+        match self.open.read().as_deref() {
             Some(storage) => storage.submit_state(changes, done),
             None => done(Err(closed())),
         }
@@ -82,7 +82,7 @@ impl Storage for ClosableStorage {
 
     fn pin(&self, group: GroupId) -> Arc<dyn StateRead> {
         let pin = self.with(|storage| storage.pin(group));
-        pin.unwrap_or_else(|_| Arc::new(Self { open: RwLock::new(None), space: self.space.clone() }))
+        pin.unwrap_or_else(|_| Arc::new(Self { open: RecursiveRwLock::new(None), space: self.space.clone() }))
     }
 
     fn format(&self) -> Option<u16> {
@@ -94,7 +94,7 @@ impl Storage for ClosableStorage {
     }
 
     fn purge(&self, step: PurgeStep, done: Done) {
-        match self.open.read_recursive().as_deref() {
+        match self.open.read().as_deref() {
             Some(storage) => storage.purge(step, done),
             None => done(Err(closed())),
         }

@@ -148,8 +148,8 @@ impl MemberStatuses {
     }
 
     /// The protocol version of each member. Requests need it, so it copies neither the catalog nor the links.
-    pub fn protocols(&self) -> SmallVec<[Option<u16>; USUAL_MEMBERS_MAX]> {
-        let members: SmallVec<[NodeId; USUAL_MEMBERS_MAX]> = self.view.member_ids();
+    pub fn protocols(&self) -> SmallVec<Option<u16>, USUAL_MEMBERS_MAX> {
+        let members: SmallVec<NodeId, USUAL_MEMBERS_MAX> = self.view.member_ids();
         let links = self.transport.links();
         let links = links.borrow();
         members.into_iter().map(|member| self.protocol_of(member, &links)).collect()

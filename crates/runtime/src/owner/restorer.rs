@@ -67,6 +67,7 @@ impl ShardHost {
         }
     }
 
+    #[expect(clippy::result_large_err, reason = "the callers return the same type")]
     async fn may_restore(&self, only_deletes: bool) -> Result<(), Answer> {
         // After this check, everything that any leader has committed is applied here.
         if !self.leadership().is_me || self.group().read_barrier().await.is_err() {

@@ -70,7 +70,7 @@ struct Inner {
     /// Number of entities that an operator has stopped. If it is 0, a command needs no further check.
     stopped_count: AtomicUsize,
     /// Locked after `state`.
-    watchers: Mutex<foldhash::HashMap<EntityKey, SmallVec<[oneshot::Sender<()>; 1]>>>,
+    watchers: Mutex<foldhash::HashMap<EntityKey, SmallVec<oneshot::Sender<()>, 1>>>,
     followers: Followers,
     /// Term and index of the last applied entry.
     progress: watch::Sender<(u64, u64)>,

@@ -17,7 +17,7 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 const APPLY_BATCH_MAX: usize = 64;
 
 /// Usually, only a few entries are applied together.
-type Batch<T> = smallvec::SmallVec<[T; 4]>;
+type Batch<T> = smallvec::SmallVec<T, 4>;
 
 #[derive(Clone)]
 pub(crate) struct StateMachine {

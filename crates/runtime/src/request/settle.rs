@@ -32,7 +32,7 @@ pub struct LaterEvent {
     pub at_ms: u64,
     pub version: u16,
     #[serde(with = "short_list")]
-    pub bytes: SmallVec<[u8; 16]>,
+    pub bytes: SmallVec<u8, 16>,
 }
 
 /// Waits for the tells that an entity has sent to entities of the type `receivers`, up to its `version`.

@@ -1,23 +1,23 @@
 //! For `#[serde(with)]`: a [`SmallVec`] with the bytes of a `Vec`. The reader does not trust the announced length.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use smallvec::{Array, SmallVec};
+use smallvec::SmallVec;
 use std::{fmt, marker::PhantomData};
 
 pub fn serialize<S: Serializer, T: Serialize>(list: &[T], to: S) -> Result<S::Ok, S::Error> {
     list.serialize(to)
 }
 
-pub fn deserialize<'de, D: Deserializer<'de>, A: Array<Item: Deserialize<'de>>>(
+pub fn deserialize<'de, D: Deserializer<'de>, T: Deserialize<'de>, const N: usize>(
     from: D,
-) -> Result<SmallVec<A>, D::Error> {
+) -> Result<SmallVec<T, N>, D::Error> {
     from.deserialize_seq(List(PhantomData))
 }
 
-struct List<A>(PhantomData<A>);
+struct List<T, const N: usize>(PhantomData<T>);
 
-impl<'de, A: Array<Item: Deserialize<'de>>> de::Visitor<'de> for List<A> {
-    type Value = SmallVec<A>;
+impl<'de, T: Deserialize<'de>, const N: usize> de::Visitor<'de> for List<T, N> {
+    type Value = SmallVec<T, N>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a list")

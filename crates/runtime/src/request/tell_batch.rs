@@ -26,7 +26,7 @@ pub struct BatchLane {
 }
 
 /// Most lanes have only one tell.
-pub type Tells = SmallVec<[Tell; 1]>;
+pub type Tells = SmallVec<Tell, 1>;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Tell {

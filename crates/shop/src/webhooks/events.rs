@@ -56,7 +56,7 @@ impl Mark {
     fn change(self, after: Mark) -> Option<&'static str> {
         match self.exists {
             false => Some(CREATED),
-            true => Some(after.status).filter(|_| self.status != after.status),
+            true => (self.status != after.status).then_some(after.status),
         }
     }
 }

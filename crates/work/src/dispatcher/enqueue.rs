@@ -96,7 +96,7 @@ impl Dispatcher {
         let now_us = self.shard.now_ms().saturating_mul(1000);
         let reserve = |last: u64| Some(last.max(now_us) + count);
         // The closure always returns a number.
-        let last = self.sequence.fetch_update(Ordering::AcqRel, Ordering::Acquire, reserve).unwrap_or_default();
+        let last = self.sequence.try_update(Ordering::AcqRel, Ordering::Acquire, reserve).unwrap_or_default();
         last.max(now_us) + 1
     }
 }

@@ -192,7 +192,7 @@ impl Change<'_> {
             Op::Wait { label, any } => self.wait(label, any)?,
             Op::Child { label: Some(label), child, is_detached, notify: None } => {
                 let (index, mut entry) = self.entry(label, EntryType::Child)?;
-                let reports_to = Some(entry.name.clone()).filter(|_| !is_detached);
+                let reports_to = (!is_detached).then(|| entry.name.clone());
                 entry.child = Some(self.start_child(child, &entry.name, reports_to, trace));
                 entry.status = if is_detached { EntryStatus::Done } else { EntryStatus::Open };
                 self.record(index, entry, None);

@@ -82,7 +82,7 @@ impl Timing {
             }
             Self::Every { interval_ms, from_ms } => {
                 let passed = now_ms.checked_sub(*from_ms)? / interval_ms;
-                Some(from_ms + interval_ms * passed).filter(|_| passed > 0)
+                (passed > 0).then_some(from_ms + interval_ms * passed)
             }
             Self::At { at_ms } => Some(*at_ms).filter(|at_ms| *at_ms <= now_ms),
         }

@@ -143,7 +143,7 @@ async fn a_flood_is_bounded_and_does_not_keep_friends_out() {
         closed(stream).await;
     }
     // Some of the last connections may still wait.
-    last.truncate(0);
+    last.clear();
     eventually("no handshake is pending after they leave", || target.wire.unproven() == 0).await;
     target.links.close(PATIENCE).await;
 }

@@ -40,7 +40,7 @@ enum Mark {
 /// The marks of one change. They are removed when the change is committed or has failed.
 pub struct Marks {
     all: Arc<Mutex<HashMap<Mark, usize>>>,
-    own: SmallVec<[Mark; 2]>,
+    own: SmallVec<Mark, 2>,
     _effects: Option<Claim>,
 }
 
@@ -58,7 +58,7 @@ impl InFlight {
 
     /// Marks the change of this command. The result also holds the claim of its effects.
     pub fn add(&self, request: &CommandRequest, effects: &[Effect], claim: Option<Claim>) -> Marks {
-        let mut own: SmallVec<_> = marks_of(request, &self.hasher).into_iter().flatten().collect();
+        let mut own: SmallVec<_, _> = marks_of(request, &self.hasher).into_iter().flatten().collect();
         for effect in effects {
             match effect {
                 Effect::Schedule { name, .. } | Effect::CancelSchedule { name } => {

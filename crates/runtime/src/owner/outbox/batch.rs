@@ -64,7 +64,7 @@ impl ShardHost {
         let outcomes: Outcomes = (0..count).map(|_| OnceLock::new()).collect();
         let (in_progress, mut ended) = oneshot::channel();
         let (in_progress, mut ranges) =
-            (Arc::new(in_progress), SmallVec::<[Range<usize>; 4]>::with_capacity(lanes.len()));
+            (Arc::new(in_progress), SmallVec::<Range<usize>, 4>::with_capacity(lanes.len()));
         for BatchLane { to, tells } in lanes {
             let first = ranges.last().map_or(0, |range| range.end);
             ranges.push(first..first + tells.len());

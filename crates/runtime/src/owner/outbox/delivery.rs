@@ -48,7 +48,7 @@ struct Front {
     permits: Permits,
 }
 
-type Permits = SmallVec<[Permit; 1]>;
+type Permits = SmallVec<Permit, 1>;
 
 impl Deliveries {
     /// Begins the delivery of a lane. Call [`Deliveries::send`] before you wait for anything.

@@ -53,9 +53,9 @@ struct State {
 }
 
 /// The numbers of the tells that one delivery takes from a lane. Most lanes have only one.
-pub type Numbers = SmallVec<[u64; 1]>;
+pub type Numbers = SmallVec<u64, 1>;
 
-type Watchers = HashMap<u64, SmallVec<[oneshot::Sender<()>; 1]>>;
+type Watchers = HashMap<u64, SmallVec<oneshot::Sender<()>, 1>>;
 
 #[derive(Default)]
 struct Lane {

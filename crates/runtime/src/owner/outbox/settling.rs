@@ -107,7 +107,7 @@ async fn until_settled(session: &Session, key: &EntityKey, after: u64, mut room:
 /// Waits until the committed tells from an entity to those of the type `receivers` are settled. None of them has a number
 /// below `since`.
 async fn until_told(session: &Session, from: &EntityKey, receivers: &str, since: u64) -> Option<()> {
-    let unsettled = |state: &AppliedState| -> SmallVec<[oneshot::Receiver<()>; 2]> {
+    let unsettled = |state: &AppliedState| -> SmallVec<oneshot::Receiver<()>, 2> {
         let effects = state.outbox.range(since.max(state.first_waiting_tell())..);
         let watches = effects.filter_map(|(number, outgoing)| match &outgoing.delivery {
             Delivery::Tell { to, .. } if outgoing.from.id == from.id && outgoing.from == *from => {

@@ -25,9 +25,9 @@ pub struct ChangeRef<'a, K = EntityKey> {
     pub base_version: u64,
     pub at_ms: u64,
     #[serde(borrow, with = "short_list")]
-    pub events: SmallVec<[VersionedRef<'a>; 4]>,
+    pub events: SmallVec<VersionedRef<'a>, 4>,
     #[serde(borrow, with = "short_list")]
-    pub effects: SmallVec<[EffectRef<'a>; 2]>,
+    pub effects: SmallVec<EffectRef<'a>, 2>,
     pub cause: Cause,
     pub chain: CausalChain,
     #[serde(borrow)]

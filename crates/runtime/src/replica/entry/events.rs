@@ -10,7 +10,7 @@ pub struct EncodedEvents {
     version: u16,
     bytes: Buffer,
     /// The end of each event in `bytes`.
-    ends: SmallVec<[usize; 4]>,
+    ends: SmallVec<usize, 4>,
 }
 
 impl EncodedEvents {

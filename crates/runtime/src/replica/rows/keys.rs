@@ -11,7 +11,7 @@ use quorate_storage::STATE_KEY_BYTES_MAX;
 use smallvec::SmallVec;
 
 /// The key of one row. A usual one needs no allocation.
-pub type Key = SmallVec<[u8; INLINE_BYTES]>;
+pub type Key = SmallVec<u8, INLINE_BYTES>;
 
 const INLINE_BYTES: usize = 96;
 
@@ -76,17 +76,8 @@ pub fn staged_chunks(group: GroupId) -> Vec<u8> {
 }
 
 pub fn join(parts: &[&[u8]]) -> Key {
-    let bytes = parts.iter().map(|part| part.len()).sum();
-    // `Key::from_elem` would write the zeros one by one.
-    let mut key = match bytes <= INLINE_BYTES {
-        true => Key::from_buf_and_len([0; INLINE_BYTES], bytes),
-        false => Key::from_vec(vec![0; bytes]),
-    };
-    parts.iter().fold(key.as_mut_slice(), |rest, part| {
-        let (place, rest) = rest.split_at_mut(part.len());
-        place.copy_from_slice(part);
-        rest
-    });
+    let mut key = Key::with_capacity(parts.iter().map(|part| part.len()).sum());
+    parts.iter().for_each(|part| key.extend_from_slice_copy(part));
     key
 }
 

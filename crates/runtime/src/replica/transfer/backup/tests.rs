@@ -496,7 +496,7 @@ fn what_no_replica_could_read_does_not_get_into_one() {
     for (key, value) in all.iter().filter(|(key, _)| key[0] != b'i') {
         refused(key.clone(), [value.as_ref(), &[0]].concat().into());
     }
-    for kind in RANGES.iter().map(|(start, _)| start[0]).chain([b'i', b'o']) {
+    for kind in RANGES.iter().map(|(start, _)| start[0]).chain(*b"io") {
         refused(vec![kind], Bytes::new());
         refused(vec![kind, 0xff, 1], Bytes::from_static(&[0xff; 3]));
     }
