@@ -56,6 +56,12 @@ async fn takes_effect(feature: Feature, last: &Node) -> bool {
             ask_shop(last, "POST", "/v1/reservations", cart).await;
             ask_shop(last, "PATCH", "/v1/inventory/vase", serde_json::json!({"counted": 1})).await["missing"] == 1
         }
+        Feature::LeasePriorities => {
+            ask_shop(last, "POST", "/v1/tasks", serde_json::json!({"queue": "mail", "payload": 1, "priority": 7}))
+                .await;
+            ask_shop(last, "POST", "/v1/queues/mail/lease", serde_json::json!({})).await["tasks"][0]["priority"] == 7
+        }
+        Feature::KeysWithoutHooks => trials::key_ignores_hooks(last).await,
         Feature::Retirement => successors::successor_has_new_versions(&last.cluster).await,
         Feature::TaskLetters => trials::oldest_letter_outlives_failed_tasks(last).await,
         Feature::UnshippedErasure => trials::erasure_takes_unshipped(last).await,
@@ -199,7 +205,12 @@ impl Node {
         let builder = builder.entity::<successors::Cart>();
         let builder = builder.entity::<trials::Letters>();
         let builder = builder.entity::<crate::http::inspector::Account>();
-        let cluster = builder.app(quorate::shop::Shop::new()).start().await.expect("the node starts");
+        let cluster = builder
+            .app(quorate::shop::Shop::new())
+            .app(quorate::work::Work::new())
+            .start()
+            .await
+            .expect("the node starts");
         Self { name, network, storage, cluster }
     }
 

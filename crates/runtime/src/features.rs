@@ -49,6 +49,8 @@ features! {
     Retirement = 7, "the end of an erased entity's timers and versions";
     Inspector = 7, "the inspector of entities";
     Rollouts = 7, "the record of an app's builds";
+    LeasePriorities = 7, "the priority of a task in its lease";
+    KeysWithoutHooks = 7, "an idempotency key that ignores the hooks of its tasks";
     GuardedWebhooks = 7, "the check of each address that a webhook dials";
 }
 

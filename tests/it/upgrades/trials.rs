@@ -95,3 +95,18 @@ async fn send(node: &Node, request: http::request::Builder, body: Body) -> Value
     serde_json::from_slice(&axum::body::to_bytes(response.into_body(), usize::MAX).await.expect("a body"))
         .expect("JSON")
 }
+
+/// True if a repeated request gets the first task, although it names other hooks.
+pub async fn key_ignores_hooks(node: &Node) -> bool {
+    static KEYS: AtomicU64 = AtomicU64::new(0);
+    let key = KEYS.fetch_add(1, Ordering::Relaxed);
+    let enqueue = async |hook: &str| {
+        let task = json!({"queue": "hooked", "payload": {"$hooks": {"failed": [hook]}}});
+        let request = http::Request::post("/v1/tasks").header("content-type", "application/json");
+        let request = request.header("idempotency-key", format!("hooked-{key}")).body(Body::from(task.to_string()));
+        let response = crate::http::router(node.cluster.clone()).oneshot(request.expect("a request")).await;
+        response.expect("a response").headers().get("location").cloned()
+    };
+    let first = enqueue("old").await;
+    first.is_some() && first == enqueue("new").await
+}

@@ -43,6 +43,7 @@ mod spawner;
 mod threads;
 mod timers;
 mod turns;
+mod uptime;
 
 pub use cut::{CutAnswer, CutAsk};
 pub use drain::FINISH_MAX;

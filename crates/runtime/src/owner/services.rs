@@ -81,12 +81,13 @@ impl OwnedShard {
         self.0.machine.look(|state| state.restores.has_past())
     }
 
-    /// The time at which the shard last went on after a hold or a restore, in milliseconds since the epoch; 0 if there
-    /// was none. Clients could not write before it.
+    /// The time at which the shard last went on, in milliseconds since the epoch: with this owner, or after a freeze of
+    /// this node, a hold or a restore. Clients may have been unable to write before it.
     pub fn resumed_at_ms(&self) -> u64 {
+        let running_since_ms = self.0.uptime.since_ms(self.now_ms());
         self.0.machine.look(|state| {
             let hold_ended_ms = if state.hold.stage() == Stage::Off { state.hold.since_ms() } else { 0 };
-            hold_ended_ms.max(state.restores.version_floor() / 1000)
+            hold_ended_ms.max(state.restores.version_floor() / 1000).max(running_since_ms)
         })
     }
 

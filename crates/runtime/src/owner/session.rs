@@ -21,6 +21,7 @@ use super::{
     scheduler::Scheduler,
     services::{OpenServices, Services},
     timers,
+    uptime::Uptime,
 };
 use crate::{
     clock::ClusterClock,
@@ -86,6 +87,7 @@ pub struct Session {
     pub(super) actors: HostedActors,
     pub(super) consumers: Consumers,
     pub(super) began: tokio::time::Instant,
+    pub(super) uptime: Uptime,
     pub(super) unread: UnreadCommands,
     lost: OwnerLost,
     admission: Arc<Semaphore>,
@@ -163,6 +165,7 @@ impl Session {
             dirty_bytes_max: options.dirty_bytes_max(),
             large_commands: backlog_bytes_max.map(LargeCommands::new),
             options,
+            uptime: Uptime::new(clock.now_ms()),
             clock,
             queues,
             outbox,
@@ -384,6 +387,7 @@ impl Session {
         let mut tick = tokio::time::interval(SWEEP_INTERVAL);
         loop {
             tick.tick().await;
+            self.uptime.since_ms(self.clock.now_ms());
             self.scheduler.passivate(self.options.idle_timeout);
             // Another node may own the shard by now, and run the same services and jobs.
             if self.group_id != GroupId::CATALOG && !self.group.hears_quorum() {

@@ -15,6 +15,7 @@ use crate::{
 };
 use axum::{
     Json as JsonBody,
+    body::Bytes,
     extract::{Path, State},
     http::{StatusCode, Uri},
     response::{IntoResponse, Response},
@@ -79,7 +80,8 @@ pub async fn enqueue(
         let queue = task.queue.clone();
         tasks.push((queue, task.into_new(&format!("tasks[{number}]."), now_ms, &mut errors)?));
     }
-    let claim = keys::claim(&api, &conditions, &bytes, errors).await?;
+    let claim = async |body: Bytes| keys::claim(&api, &conditions, &body, errors.clone()).await;
+    let claim = keys::ignoring_hooks(&api, &conditions, bytes, claim).await?;
     let mut queues = BTreeMap::<String, Vec<(usize, NewTask)>>::new();
     for (number, (queue, mut new)) in tasks.into_iter().enumerate() {
         new.id = new_id(&queue, claim.as_ref(), number);
@@ -212,7 +214,8 @@ pub async fn complete(
         }
         tasks.push(DoneTask { id, token: parse_token(&lease_token), result });
     }
-    let claim = keys::claim(&api, &conditions, &bytes, errors).await?;
+    let claim = async |body: Bytes| keys::claim(&api, &conditions, &body, errors.clone()).await;
+    let claim = keys::ignoring_hooks(&api, &conditions, bytes, claim).await?;
     let claimed = claim.as_ref().map(|claim| claim.request.clone());
     let mut completed = Vec::with_capacity(tasks.len());
     for tasks in parts(tasks, |task| task.result.as_ref().map_or(0, JsonText::len) + TASK_BYTES) {

@@ -9,8 +9,9 @@
 
 use crate::{
     queues::Never,
-    tasks::{self, Task, id},
+    tasks::{self, Task, hooks, id},
 };
+use axum::body::Bytes;
 use quorate_entity::{Codec, Condition, Context, Decision, Entity};
 use quorate_http::{
     Api,
@@ -19,7 +20,7 @@ use quorate_http::{
     problem::{Code, FieldError, Problem},
 };
 use quorate_runtime::{
-    __private::remove_change,
+    __private::{Feature, remove_change},
     cluster::{AskError, AskOptions, Idempotency},
 };
 
@@ -78,6 +79,24 @@ pub fn prefix(queue: &str) -> String {
 fn keeper(key: &str) -> Option<String> {
     let (queue, _) = key.strip_prefix(PREFIX)?.split_once('/')?;
     id::is_queue(queue).then(|| id::derived(queue, "keys", key, 0))
+}
+
+/// Runs `claim` with the body that the key of a request stands for. It lacks the hooks of its tasks, because a deploy
+/// may change them between two attempts. A key from before [`Feature::KeysWithoutHooks`] stands for the whole body.
+pub async fn ignoring_hooks<T, Claimed: Future<Output = Result<T, Problem>>>(
+    api: &Api,
+    conditions: &Conditions,
+    body: Bytes,
+    claim: impl Fn(Bytes) -> Claimed,
+) -> Result<T, Problem> {
+    let without_hooks = conditions.key.as_ref().and_then(|_| hooks::removed_from(&body));
+    if let Some(without_hooks) = without_hooks.filter(|_| api.cluster.supports(Feature::KeysWithoutHooks)) {
+        match Box::pin(claim(without_hooks.into())).await {
+            Err(problem) if problem.code == Code::IdempotencyKeyReused => {}
+            claimed => return claimed,
+        }
+    }
+    claim(body).await
 }
 
 /// Like [`claim`], for a request that creates one task in `queue`. A key with the prefix of that queue is not reserved

@@ -56,7 +56,7 @@ pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<TaskView
         (None, None) => Listing::of(ALL, ""),
     };
     let view = |id: &str, state: &tasks::State, version| {
-        let view = TaskView::at(id, state, version, state.shown_at_ms(&api.cluster))?;
+        let view = TaskView::at(id, state, version, api.cluster.now_ms())?;
         status.is_none_or(|status| status == view.status).then_some(view)
     };
     expiry::page::<Task, _>(&api, &asked, listing.after(after), view).await

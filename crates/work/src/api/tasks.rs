@@ -10,6 +10,7 @@ use crate::{
     tasks::{self, Command, NewTask, Rejection, Reply, Task, TaskView, id, request::EnqueueTask},
 };
 use axum::{
+    body::Bytes,
     extract::{Path, State},
     http::{HeaderMap, HeaderValue, StatusCode, Uri},
     response::Response,
@@ -72,9 +73,14 @@ pub async fn enqueue(
     conditions.refuse_version("a new task has no version")?;
     let mut errors = Vec::new();
     let queue = value.queue.clone();
-    let mut new = value.into_new("", api.cluster.now_ms(), &mut errors)?;
-    let claim = keys::claim_for_task(&api, &conditions, &bytes, errors, &queue).await?;
-    let answer = create(&api, &queue, &mut new, claim.as_ref()).await?;
+    let new = value.into_new("", api.cluster.now_ms(), &mut errors)?;
+    let claim_and_create = async |body: Bytes| {
+        let (claim, mut new) =
+            (keys::claim_for_task(&api, &conditions, &body, errors.clone(), &queue).await?, new.clone());
+        let answer = create(&api, &queue, &mut new, claim.as_ref()).await?;
+        Ok((claim, new, answer))
+    };
+    let (claim, new, answer) = keys::ignoring_hooks(&api, &conditions, bytes, claim_and_create).await?;
     let idempotency = claim.map(|claim| claim.idempotency);
     match with_view(&api, &queue, new, idempotency.as_ref(), answer).await? {
         (Enqueued::Created { replayed, receipt, .. } | Enqueued::CreatedAbove { replayed, receipt, .. }, view) => {
@@ -173,7 +179,7 @@ pub async fn read(Path(id): Path<String>, headers: HeaderMap, get: Get) -> Resul
     let id = entity_id("task", id)?;
     let mut found = get.api.cluster.entity::<Task>(id.as_str()).state(get.consistency).await?;
     let shown = |found: &Snapshot<crate::tasks::State>| {
-        TaskView::at(&id, &found.state, found.version, found.state.shown_at_ms(&get.api.cluster))
+        TaskView::at(&id, &found.state, found.version, get.api.cluster.now_ms())
     };
     let mut view = shown(&found).ok_or_else(|| Problem::not_found("task", &id))?;
     let wait = prefer_wait(&headers, get.api.options.prefer_wait_max);

@@ -63,6 +63,14 @@ pub struct LeasedTaskView {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub attempts_max: Option<u32>,
+    /// From 0 to 9. Absent during a rolling upgrade.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub priority: Option<u8>,
+    /// For a task of a schedule: the time that it stands for, or at which it was triggered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime, nullable = false)]
+    pub scheduled_for: Option<String>,
     /// Proves that the task is this worker's.
     #[schema(example = "6b1f0f3a9c2d4e58")]
     pub lease_token: String,
@@ -74,10 +82,12 @@ pub struct LeasedTaskView {
 impl From<LeasedTask> for LeasedTaskView {
     fn from(task: LeasedTask) -> Self {
         Self {
+            scheduled_for: crate::tasks::id::scheduled_for_ms(&task.id).map(rfc3339),
             id: task.id,
             payload: task.payload,
             attempt: task.attempt,
             attempts_max: task.attempts_max,
+            priority: task.priority,
             lease_token: token_text(task.token),
             lease_until: rfc3339(task.until_ms),
         }

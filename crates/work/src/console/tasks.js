@@ -148,6 +148,7 @@ function taskFacts(task) {
     task.key && ["Key", task.key],
     task.unique_key && ["Unique key", task.unique_key],
     workerOf(task) !== undefined && ["Worker", workerLink(workerOf(task))],
+    at("Scheduled for", task.scheduled_for),
     at("Created", task.created_at),
     at(task.attempts > 1 ? "Last attempt started" : "Started", task.last_attempt?.started_at),
     task.last_attempt && ["Run time", runTimeOf(task)],

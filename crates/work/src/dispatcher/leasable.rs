@@ -92,8 +92,7 @@ impl Leasable for Task {
     fn wake_commands(shard: &OwnedShard, ids: &[Arc<str>]) -> Vec<tasks::Command> {
         let (wake, resumed_at_ms) = (task_wake_command(shard), shard.resumed_at_ms());
         let is_renewed = |task: &State| task.renewed_until_ms(resumed_at_ms).is_some();
-        let command = |id: &Arc<str>| match resumed_at_ms > 0 && shard.look::<Task, _>(id, is_renewed) == Ok(Some(true))
-        {
+        let command = |id: &Arc<str>| match shard.look::<Task, _>(id, is_renewed) == Ok(Some(true)) {
             true => tasks::Command::Renew { resumed_at_ms },
             false => wake.clone(),
         };

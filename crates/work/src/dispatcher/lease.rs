@@ -10,7 +10,10 @@ use crate::{
     tasks::{self, Spec, Task, id::is_hook},
 };
 use futures::future::join_all;
-use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Idempotency, OwnedShard, Unavailable};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{AskError, AskOptions, Cluster, Idempotency, OwnedShard, Unavailable},
+};
 use serde::{Deserialize, Serialize};
 use std::{
     sync::{
@@ -56,15 +59,28 @@ pub struct LeasedTask {
     /// Sent beside the task, in the reply to `LeaseWith`.
     #[serde(skip)]
     pub attempts_max: Option<u32>,
+    /// Sent beside the task, in the reply to `LeaseWithPriorities`.
+    #[serde(skip)]
+    pub priority: Option<u8>,
 }
+
+/// The `attempts_max` and the `priority` of a leased task.
+pub type Rules = (Option<u32>, Option<u8>);
 
 /// Leases tasks at the owner of their queue.
 pub async fn lease(cluster: &Cluster, request: LeaseRequest, timeout: Duration) -> Result<Leased, Refused> {
-    let waiting = |wait_ms| Request::LeaseWith(LeaseRequest { wait_ms, ..request.clone() });
+    let form =
+        if cluster.supports(Feature::LeasePriorities) { Request::LeaseWithPriorities } else { Request::LeaseWith };
+    let waiting = |wait_ms| form(LeaseRequest { wait_ms, ..request.clone() });
     match cluster.wait_at_owner::<Dispatcher>(&request.queue, request.wait_ms, waiting, timeout).await? {
         Reply::LeasedWith(answer) => {
             let (mut leased, attempts_max) = answer?;
             leased.tasks.iter_mut().zip(attempts_max).for_each(|(task, attempts_max)| task.attempts_max = attempts_max);
+            Ok(leased)
+        }
+        Reply::LeasedWithPriorities(answer) => {
+            let (mut leased, rules) = answer?;
+            leased.tasks.iter_mut().zip(rules).for_each(|(task, rules)| (task.attempts_max, task.priority) = rules);
             Ok(leased)
         }
         _ => Err(Unavailable::unexpected_reply().into()),
@@ -76,12 +92,17 @@ impl Leased {
         let attempts_max = self.tasks.iter().map(|task| task.attempts_max).collect();
         (self, attempts_max)
     }
+
+    pub(super) fn with_rules(self) -> (Self, Vec<Rules>) {
+        let rules = self.tasks.iter().map(|task| (task.attempts_max, task.priority)).collect();
+        (self, rules)
+    }
 }
 
 impl LeasedTask {
     pub(super) fn of(id: &str, spec: &Spec, attempt: u32, token: u64, until_ms: u64) -> Self {
-        let attempts_max = Some(spec.policy.retry.attempts_max);
-        Self { id: id.to_owned(), payload: spec.payload.clone(), attempt, token, until_ms, attempts_max }
+        let (attempts_max, priority) = (Some(spec.policy.retry.attempts_max), Some(spec.priority));
+        Self { id: id.to_owned(), payload: spec.payload.clone(), attempt, token, until_ms, attempts_max, priority }
     }
 }
 

@@ -131,6 +131,8 @@ pub enum Request {
     Stopping(stopping::Notice),
     /// Answers the lease requests that wait at the queue with this name.
     EndWaits(String),
+    /// Like `LeaseWith`. The reply also has the `priority` of each task.
+    LeaseWithPriorities(LeaseRequest),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -146,6 +148,7 @@ pub enum Reply {
     Settled(Result<Option<u64>, Unavailable>),
     LeasedWith(Result<(Leased, Vec<Option<u32>>), Refused>),
     Noted(Result<(), Unavailable>),
+    LeasedWithPriorities(Result<(Leased, Vec<lease::Rules>), Refused>),
 }
 
 /// The reason why a request was not carried out, or not completely.
@@ -216,6 +219,9 @@ impl OwnerService for Dispatcher {
             Request::Activity(queue) => Reply::Activity(self.activity(&queue)),
             Request::QueueNames { after, limit } => Reply::QueueNames(self.queue_names(after.as_deref(), limit)),
             Request::LeaseWith(request) => Reply::LeasedWith(self.lease(request).await.map(Leased::with_attempts_max)),
+            Request::LeaseWithPriorities(request) => {
+                Reply::LeasedWithPriorities(self.lease(request).await.map(Leased::with_rules))
+            }
             Request::Settle => Reply::Settled(self.settle().await),
             Request::Stopping(notice) => Reply::Noted(Box::pin(self.note_stopping(&notice)).await),
             Request::EndWaits(queue) => Reply::Noted(self.end_waits(&queue)),

@@ -82,9 +82,9 @@ pub struct Plan {
 #[non_exhaustive]
 pub enum Missed {
     /// Leave them out.
-    #[default]
     Skip,
     /// Enqueue one task for all of them.
+    #[default]
     Once,
     /// Enqueue a task for each.
     All,
@@ -242,8 +242,10 @@ impl Entity for Schedule {
 
 fn put(state: &State, plan: Plan, context: &Context<'_>) -> Decision<Schedule> {
     let at_ms = context.now_ms;
-    let plan = plan.starting(at_ms);
-    let next_at_ms = plan.timing.next(at_ms);
+    // A plan that keeps its timing keeps its times, also those that it still has to make up for.
+    let kept = state.plan.as_ref().map(|old| &old.timing).filter(|old| old.is_same(&plan.timing));
+    let plan = Plan { timing: kept.cloned().unwrap_or_else(|| plan.timing.starting(at_ms)), ..plan };
+    let next_at_ms = kept.and(state.next_at_ms).or_else(|| plan.timing.next(at_ms));
     if next_at_ms.is_none() {
         return Decision::reject(Rejection::Past);
     }
@@ -308,16 +310,8 @@ impl State {
 }
 
 impl Plan {
-    /// An interval counts from the moment in which it is stored.
-    fn starting(self, at_ms: u64) -> Self {
-        match self.timing {
-            Timing::Every { interval_ms, .. } => Self { timing: Timing::Every { interval_ms, from_ms: at_ms }, ..self },
-            _ => self,
-        }
-    }
-
     /// True if a client asks for the same again.
     fn is_same(&self, other: &Self) -> bool {
-        self.clone().starting(0) == other.clone().starting(0)
+        self.timing.is_same(&other.timing) && self.missed == other.missed && self.task == other.task
     }
 }

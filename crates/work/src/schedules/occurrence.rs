@@ -28,16 +28,16 @@ pub struct Occurrence {
 impl Occurrence {
     /// The occurrence for the time `at_ms`. `created_at_ms` tells the schedule from earlier ones with the same name.
     pub fn at(plan: &Plan, context: &Context<'_>, created_at_ms: u64, at_ms: u64) -> Self {
-        Self::named(plan, format!("{}:{created_at_ms}:{at_ms}", context.id))
+        Self::named(plan, format!("{}:{created_at_ms}:{at_ms}", context.id), at_ms)
     }
 
     /// An additional one, for a client.
     pub fn triggered(plan: &Plan, context: &Context<'_>, created_at_ms: u64) -> Self {
-        Self::named(plan, format!("{}:{created_at_ms}:trigger:{}", context.id, context.version))
+        Self::named(plan, format!("{}:{created_at_ms}:trigger:{}", context.id, context.version), context.now_ms)
     }
 
-    fn named(plan: &Plan, key: String) -> Self {
-        let id = id::derived(&plan.task.queue, "schedules", &key, 0);
+    fn named(plan: &Plan, key: String, at_ms: u64) -> Self {
+        let id = id::of_occurrence(&plan.task.queue, &key, at_ms);
         Self { key, id, task: plan.task.clone() }
     }
 

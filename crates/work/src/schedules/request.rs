@@ -35,7 +35,7 @@ pub struct PutSchedule {
     #[serde(default)]
     #[schema(example = "Europe/Berlin")]
     pub timezone: Option<String>,
-    /// The policy for times at which the cluster could not enqueue the task.
+    /// The policy for times at which the cluster could not enqueue the task; `once` if absent.
     #[serde(default)]
     #[schema(inline)]
     pub missed: Missed,

@@ -116,7 +116,19 @@ fn the_same_plan_again_changes_nothing() {
     assert!(matches!(schedule.ask(Command::Put(Box::new(every_minute(Missed::All)))), Ok(Reply::Is(_))));
     assert_eq!((schedule.version, schedule.state.next_at_ms), (1, Some(1000 + MINUTE)));
     schedule.ask(Command::Put(Box::new(every_minute(Missed::Once)))).expect("another plan");
-    assert_eq!(schedule.state.next_at_ms, Some(50_000 + MINUTE));
+    assert_eq!(schedule.state.next_at_ms, Some(1000 + MINUTE), "it has the same interval");
+    let slower = Plan { timing: Timing::Every { interval_ms: 2 * MINUTE, from_ms: 0 }, ..every_minute(Missed::Once) };
+    schedule.ask(Command::Put(Box::new(slower))).expect("another interval");
+    assert_eq!(schedule.state.next_at_ms, Some(50_000 + 2 * MINUTE));
+}
+
+#[test]
+fn a_new_task_keeps_the_times_that_are_still_to_be_made_up_for() {
+    let mut schedule = Bench::of(every_minute(Missed::All));
+    schedule.now_ms = 1000 + 150 * MINUTE;
+    let task = serde_json::from_value(json!({"queue": "reports", "payload": 2})).expect("a task");
+    schedule.ask(Command::Put(Box::new(Plan { task, ..every_minute(Missed::All) }))).expect("another task");
+    assert_eq!(schedule.due_at(schedule.now_ms).len(), 150 - RUNS_MAX);
 }
 
 #[test]

@@ -23,7 +23,7 @@ pub enum Timing {
     Every {
         /// The time between two runs, in milliseconds.
         interval_ms: u64,
-        /// The time at which the plan was stored, in milliseconds since the epoch.
+        /// The time at which this interval was first stored, in milliseconds since the epoch.
         from_ms: u64,
     },
     /// Once.
@@ -56,6 +56,19 @@ impl Timing {
             cron.find_next_occurrence(&now, false).map_err(|_| Wrong::Never)?;
         }
         Ok(())
+    }
+
+    /// An interval counts from the moment in which it is stored.
+    pub(super) fn starting(&self, from_ms: u64) -> Self {
+        match self {
+            Self::Every { interval_ms, .. } => Self::Every { interval_ms: *interval_ms, from_ms },
+            _ => self.clone(),
+        }
+    }
+
+    /// True if a client has asked for the same times, whenever it did so.
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        self.starting(0) == other.starting(0)
     }
 
     /// The first time after `after_ms`; `None` if there is no more.
@@ -100,8 +113,16 @@ fn parse(expression: &str) -> Result<Cron, Wrong> {
 
 fn parse_plain(expression: &str) -> Result<Cron, Wrong> {
     // As in most crons: a job at a fixed time runs once on the days on which clocks change.
-    let parser = CronParser::builder().fixed_time_rule(FixedTimeRule::NoWildcard).build();
+    let parser = CronParser::builder().fixed_time_rule(FixedTimeRule::NoWildcard);
+    let parser = parser.dom_and_dow(has_starred_day(expression)).build();
     parser.parse(expression).map_err(|error| Wrong::Expression(error.to_string()))
+}
+
+/// As in Unix cron, a date must match both day fields if one of them begins with `*`.
+fn has_starred_day(expression: &str) -> bool {
+    let fields: Vec<&str> = expression.split_whitespace().collect();
+    let day_of_month = if fields.len() == 5 { 2 } else { 3 };
+    [day_of_month, day_of_month + 2].iter().any(|at| fields.get(*at).is_some_and(|field| field.starts_with('*')))
 }
 
 fn zoned(at_ms: u64, timezone: &str) -> Result<ZonedDateTime, Wrong> {
@@ -165,6 +186,18 @@ mod tests {
             ["0 0 * * FRI-MON", "0 0 * * FRI-SUN", "0 25-2 * * *"].map(|text| parse(text).is_ok()),
             [true, true, false]
         );
+    }
+
+    #[test]
+    fn a_date_must_match_both_day_fields_only_if_one_begins_with_a_star() {
+        let days = |expression| {
+            let times = times(&cron(expression, "UTC"), "2026-03-01T12:00:00Z", 3);
+            times.iter().map(|time| &time[5..10]).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(days("0 9 */2 * MON"), "03-09 03-23 04-13");
+        assert_eq!(days("0 0 9 1-7 * */7"), "04-05 05-03 06-07");
+        assert_eq!(days("0 9 */10 * SAT-MON"), "03-21 04-11 05-11");
+        assert_eq!(days("0 9 1-31/2 * MON"), "03-02 03-03 03-05");
     }
 
     #[test]

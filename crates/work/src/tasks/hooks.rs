@@ -9,7 +9,7 @@ use crate::json::{JsonText, raw};
 use quorate_entity::{Context, Decision, Effect, Retry};
 use quorate_http::problem::FieldError;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 use utoipa::ToSchema;
 
 const MEMBER: &str = "$hooks";
@@ -62,6 +62,20 @@ impl Hooks {
         self.failed.len().max(self.succeeded.len()) <= HOOKS_MAX
             && names.all(|name| (1..=NAME_BYTES_MAX).contains(&name.len()))
     }
+}
+
+/// The body of a request for one task or a batch, without the hooks. `None` if it has none.
+pub fn removed_from(body: &[u8]) -> Option<Vec<u8>> {
+    let text = str::from_utf8(body).ok().filter(|text| text.contains(MEMBER))?;
+    let mut body: Value = serde_json::from_str(text).ok()?;
+    let tasks = match body.get_mut("tasks") {
+        Some(batch) => batch.as_array_mut()?,
+        None => std::slice::from_mut(&mut body),
+    };
+    for payload in tasks.iter_mut().filter_map(|task| task.get_mut("payload")?.as_object_mut()) {
+        payload.remove(MEMBER);
+    }
+    serde_json::to_vec(&body).ok()
 }
 
 /// Adds the creation of the hooks to a decision in which the task fails or succeeds.

@@ -10,6 +10,8 @@ pub const QUEUE_CHARS_MAX: usize = 64;
 const PREFIX: &str = "tsk_";
 /// Comes before the 26 characters in the id of a hook.
 const HOOK_MARK: &str = "hook-";
+/// Follows the time in the id of a schedule's task, and comes before the 26 characters.
+const TIME_MARK: &str = "ms-";
 
 /// The queue of a task's id; `None` if the id is none.
 pub fn queue_of(id: &str) -> Option<&str> {
@@ -51,6 +53,17 @@ pub fn is_hook(id: &str) -> bool {
     id.starts_with(PREFIX) && id.rsplit_once('.').is_some_and(|(_, last)| last.starts_with(HOOK_MARK))
 }
 
+/// The id of the task that a schedule enqueues for the time `at_ms`. `key` names that time in the whole cluster.
+pub fn of_occurrence(queue: &str, key: &str, at_ms: u64) -> String {
+    identity::derived_id(&format!("{PREFIX}{queue}.{at_ms}{TIME_MARK}"), "schedules", key)
+}
+
+/// The time for which a schedule has enqueued a task, in milliseconds since the epoch.
+pub fn scheduled_for_ms(id: &str) -> Option<u64> {
+    let (_, last) = id.rsplit_once('.')?;
+    last.split_once(TIME_MARK)?.0.parse().ok()
+}
+
 pub fn random(queue: &str) -> String {
     identity::random_id(&format!("{PREFIX}{queue}."))
 }
@@ -69,6 +82,13 @@ mod tests {
             assert_eq!(queue_of(bad), None, "{bad}");
         }
         assert!(!is_queue("") && !is_queue(&"q".repeat(65)) && !is_queue("a/b") && !is_queue("ä"));
+    }
+
+    #[test]
+    fn only_the_id_of_a_scheduled_task_names_a_time() {
+        let scheduled = of_occurrence("a.7ms-b", "nightly", 1234);
+        assert_eq!((queue_of(&scheduled), scheduled_for_ms(&scheduled)), (Some("a.7ms-b"), Some(1234)));
+        assert_eq!([random("a.7ms-b"), of_hook("q", &scheduled, "k")].map(|id| scheduled_for_ms(&id)), [None, None]);
     }
 
     #[test]

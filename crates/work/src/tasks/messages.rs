@@ -115,7 +115,7 @@ pub enum Command {
         /// The number that names a request with an idempotency key.
         request: Option<u64>,
     },
-    /// Begin the lease again if a hold or a restore has interrupted it.
+    /// Begin the lease again if an outage or a hold has interrupted it.
     Renew {
         /// The time at which the shard took writes again.
         resumed_at_ms: u64,
@@ -282,7 +282,7 @@ pub enum Rejection {
     /// The task was never created, was deleted, or is past its retention.
     #[error("there is no such task")]
     NotFound,
-    /// The token belongs to no lease of the task, or to one that has run out.
+    /// The token belongs to no lease of the task, or to one that has ended.
     #[error("the lease is lost; the task is {status}")]
     LeaseLost {
         /// The status of the task.

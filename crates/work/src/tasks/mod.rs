@@ -12,7 +12,7 @@
 //! keeps its result for the queue's retention, and is then deleted.
 
 pub(crate) mod dead_letter;
-mod hooks;
+pub(crate) mod hooks;
 pub(crate) mod id;
 mod messages;
 mod new_task;
@@ -88,7 +88,10 @@ impl Entity for Task {
 fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Task> {
     let Some(spec) = &state.spec else { return begin(command, context) };
     let now_ms = context.now_ms;
-    let present = state.at(now_ms);
+    let present = match command {
+        Command::Wake | Command::WakeWithoutLetter => state.woken_at(now_ms),
+        _ => state.at(now_ms),
+    };
     let step = Step { state, present: &present, spec, context };
     match command {
         // The id belongs to this one request, which was sent again.
@@ -217,16 +220,16 @@ impl Step<'_> {
         Decision::reject(Rejection::LeaseLost { status: ended.unwrap_or(self.state.status()) })
     }
 
-    /// The present lease, if it has this token and has not run out.
+    /// The present lease, if it has this token. A lease that has run out counts until the task is woken.
     fn lease_of(&self, token: u64) -> Option<&Lease> {
         match &self.state.phase {
-            Phase::Running(lease) if lease.token == token && self.context.now_ms < lease.until_ms => Some(lease),
+            Phase::Running(lease) if lease.token == token && !self.is_too_late(self.context.now_ms) => Some(lease),
             _ => None,
         }
     }
 
     fn is_too_late(&self, at_ms: u64) -> bool {
-        self.spec.deadline_ms.is_some_and(|deadline_ms| deadline_ms <= at_ms)
+        self.state.is_past_deadline(at_ms)
     }
 
     /// The end of a lease that starts now. No attempt goes on after the deadline.

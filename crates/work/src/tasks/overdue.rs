@@ -2,6 +2,9 @@
 //!
 //! [`Command::Wake`](super::Command::Wake) stores them, but may come late. Each event has the time at which it was due. So
 //! the result does not depend on the time of that command, and a read can compute it beforehand.
+//!
+//! A lease is the exception. Before the task's deadline only that command ends it, because only the dispatcher knows
+//! whether an outage has kept the worker from extending it.
 
 use super::{Event, Fact, Phase, State};
 use std::borrow::Cow;
@@ -20,8 +23,21 @@ pub struct Present<'a> {
 
 impl State {
     pub(crate) fn at(&self, now_ms: u64) -> Present<'_> {
+        self.present(now_ms, self.is_past_deadline(now_ms))
+    }
+
+    /// Like [`State::at`], but a lease that has run out is lost.
+    pub(super) fn woken_at(&self, now_ms: u64) -> Present<'_> {
+        self.present(now_ms, true)
+    }
+
+    pub(super) fn is_past_deadline(&self, at_ms: u64) -> bool {
+        self.spec.as_ref().and_then(|spec| spec.deadline_ms).is_some_and(|deadline_ms| deadline_ms <= at_ms)
+    }
+
+    fn present(&self, now_ms: u64, ends_lease: bool) -> Present<'_> {
         let (mut state, mut overdue, mut ends_waiting) = (Cow::Borrowed(self), Vec::new(), false);
-        while let Some(event) = state.overdue_event(now_ms) {
+        while let Some(event) = state.overdue_event(now_ms, ends_lease) {
             ends_waiting = matches!(event.fact, Fact::Failed { .. }) && !matches!(state.phase, Phase::Running(_));
             state.to_mut().apply(&event);
             overdue.push(event);
@@ -30,12 +46,13 @@ impl State {
         Present { overdue, state, has_expired, ends_waiting }
     }
 
-    fn overdue_event(&self, now_ms: u64) -> Option<Event> {
+    fn overdue_event(&self, now_ms: u64, ends_lease: bool) -> Option<Event> {
         let spec = self.spec.as_ref()?;
         let at_ms = self.due_at_ms().filter(|due_ms| *due_ms <= now_ms)?.max(self.updated_at_ms);
-        let is_too_late = spec.deadline_ms.is_some_and(|deadline_ms| deadline_ms <= at_ms);
+        let is_too_late = self.is_past_deadline(at_ms);
         let fact = match &self.phase {
             Phase::Ended(_) => return None,
+            Phase::Running(_) if !ends_lease => return None,
             Phase::Running(lease) => {
                 let error = format!("the lease of worker `{}` ran out", lease.worker);
                 match self.attempts >= spec.policy.retry.attempts_max || is_too_late {

@@ -1,8 +1,7 @@
-//! Leases that a hold or a restore has interrupted. Their workers could neither extend nor complete them, so they begin
+//! Leases that an outage or a hold has interrupted. Their workers could neither extend nor complete them, so they begin
 //! again with their full length, and the task loses no attempt.
 
 use super::{Phase, State};
-use quorate_runtime::Cluster;
 
 impl State {
     /// The new end of a lease from before `resumed_at_ms`, the time at which the shard took writes again.
@@ -11,14 +10,5 @@ impl State {
         let until_ms = resumed_at_ms.saturating_add(lease.until_ms.saturating_sub(self.updated_at_ms));
         let until_ms = until_ms.min(self.spec.as_ref()?.deadline_ms.unwrap_or(u64::MAX));
         (until_ms > lease.until_ms).then_some(until_ms)
-    }
-
-    /// The time for which a read shows the task. A lease does not run out while the cluster is held.
-    pub(crate) fn shown_at_ms(&self, cluster: &Cluster) -> u64 {
-        let now_ms = cluster.now_ms();
-        match &self.phase {
-            Phase::Running(lease) if lease.until_ms <= now_ms && cluster.local_hold().is_some() => self.updated_at_ms,
-            _ => now_ms,
-        }
     }
 }

@@ -148,14 +148,13 @@ fn a_task_that_is_given_up_is_a_dead_letter_unless_an_entity_asked_for_it() {
 }
 
 #[test]
-fn a_lease_that_has_run_out_is_lost_even_before_anybody_notices() {
+fn a_lease_that_has_run_out_is_lost_when_the_task_is_woken() {
     let mut task = Bench::with(|_| {});
     let lost = task.lease();
-    task.now_ms = lost.until_ms;
-    let refused = Err(Rejection::LeaseLost { status: Status::Running });
+    task.wake_at(lost.until_ms);
+    let refused = Err(Rejection::LeaseLost { status: Status::Queued });
     assert_eq!(task.ask(Command::Complete { token: lost.token, result: None }), refused);
     assert_eq!(task.ask(Command::Extend { token: lost.token, lease_ms: 100 }), refused);
-    task.wake_at(lost.until_ms);
     assert_eq!((task.status(), task.rows(READY).len()), (Status::Queued, 1));
     let next = task.lease();
     assert_eq!((next.attempt, next.token == lost.token), (2, false));
@@ -163,6 +162,18 @@ fn a_lease_that_has_run_out_is_lost_even_before_anybody_notices() {
     task.ask(Command::Extend { token: next.token, lease_ms: 1000 }).expect("it is in time");
     task.wake_at(next.until_ms);
     assert_eq!((task.status(), task.rows(DUE)), (Status::Running, vec![lost.until_ms + 1000]));
+}
+
+#[test]
+fn a_report_after_an_outage_counts_unless_the_deadline_has_passed() {
+    for (deadline_ms, status) in [(None, Status::Succeeded), (Some(50_000), Status::Failed)] {
+        let mut task = Bench::with(|spec| (spec.policy.retry.attempts_max, spec.deadline_ms) = (1, deadline_ms));
+        let token = task.lease().token;
+        task.now_ms = 50_000;
+        assert_eq!(task.state.at(task.now_ms).state.status() == Status::Running, deadline_ms.is_none());
+        assert_eq!(task.ask(Command::Complete { token, result: None }).is_ok(), deadline_ms.is_none());
+        assert_eq!(task.state.at(task.now_ms).state.status(), status);
+    }
 }
 
 #[test]

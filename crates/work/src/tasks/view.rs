@@ -1,6 +1,6 @@
 //! A task as the API shows it.
 
-use super::{Creation, NewTask, Phase, State, Status, Task};
+use super::{Creation, NewTask, Phase, State, Status, Task, id::scheduled_for_ms};
 use crate::json::JsonText;
 use quorate_http::{resource::Shown, time::rfc3339};
 use serde::Serialize;
@@ -49,6 +49,10 @@ pub struct TaskView {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub handed_back: Option<bool>,
+    /// For a task of a schedule: the time that it stands for, or at which it was triggered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime, nullable = false)]
+    pub scheduled_for: Option<String>,
     /// Earliest time of the next attempt, if it must wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime, nullable = false)]
@@ -149,6 +153,7 @@ impl TaskView {
             unique_key: spec.unique_key.clone(),
             key: state.later.key.as_deref().map(str::to_owned),
             handed_back: (state.later.handed_back.is_some() && lease.is_none()).then_some(true),
+            scheduled_for: scheduled_for_ms(id).map(rfc3339),
             next_attempt_at,
             deadline_at: spec.deadline_ms.map(rfc3339),
             worker: lease.map(|lease| lease.worker.clone()),
@@ -177,6 +182,7 @@ impl TaskView {
             unique_key: new.unique_key,
             key: new.extras.key.as_deref().map(str::to_owned),
             handed_back: None,
+            scheduled_for: None,
             next_attempt_at: is_scheduled.then(|| rfc3339(run_at_ms)),
             deadline_at: deadline_ms.map(rfc3339),
             worker: None,

@@ -18,6 +18,12 @@ async fn a_schedule_is_stored_triggered_paused_and_deleted() {
     let triggered = act("trigger").await;
     let leased = lease(&shop, 0, "reports", json!({"wait": "20s"})).await;
     assert_eq!((&leased[0]["id"], &leased[0]["payload"]), (&triggered["last_task_id"], &json!("p")));
+    let task =
+        shop.get(&format!("/v1/tasks/{}", leased[0]["id"].as_str().expect("an id"))).await_answer().await.is(200);
+    assert_eq!(
+        (&leased[0]["scheduled_for"], task.text("scheduled_for")),
+        (&triggered["last_run_at"], triggered["last_run_at"].as_str().expect("a time"))
+    );
     let paused = act("pause").await;
     assert!(paused["paused"] == true && paused.get("next_run_at").is_none(), "{paused}");
     assert_eq!(act("resume").await["next_run_at"], created.body["next_run_at"]);
