@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import ssl
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -23,20 +23,28 @@ from conftest import BINARY, free_ports, wait_until
 class Node:
     process: subprocess.Popen[bytes]
     address: str
+    again: Callable[[], contextlib.AbstractContextManager[Node]]
+    """Starts the node again, after its process has ended."""
 
 
-@contextlib.contextmanager
-def node(folder: Path, *settings: str, ca_file: Path | None = None, lacks_a_seed: bool = False) -> Iterator[Node]:
+def node(
+    folder: Path, *settings: str, ca_file: Path | None = None, lacks_a_seed: bool = False
+) -> contextlib.AbstractContextManager[Node]:
     """A ready cluster of one, or a node that waits for a seed and never becomes ready."""
     port = free_ports(3)
     address, link = f"127.0.0.1:{port}", f"127.0.0.1:{port + 1}"
     seeds = f"{link},127.0.0.1:{port + 2}" if lacks_a_seed else link
     command = [BINARY, "node", f"--listen={link}", f"--seeds={seeds}", f"--http={address}", f"--data-dir={folder}/data"]
     command += [f"--set={setting}" for setting in ("cluster.replication_factor=1", "cluster.shards=2", *settings)]
-    with running(command, folder / "node.log") as process:
-        url = f"{'https' if ca_file else 'http'}://{address}/{'livez' if lacks_a_seed else 'readyz'}"
-        wait_until_served(url, process, folder / "node.log", ca_file)
-        yield Node(process, address)
+    url = f"{'https' if ca_file else 'http'}://{address}/{'livez' if lacks_a_seed else 'readyz'}"
+
+    @contextlib.contextmanager
+    def started() -> Iterator[Node]:
+        with running(command, folder / "node.log") as process:
+            wait_until_served(url, process, folder / "node.log", ca_file)
+            yield Node(process, address, started)
+
+    return started()
 
 
 @contextlib.contextmanager

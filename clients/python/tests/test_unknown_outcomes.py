@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import dataclasses
 import http.server
 import json
 import re
@@ -356,7 +357,7 @@ def test_keys_repeat_a_start_a_signal_and_a_question_once(relay, app, name):
 def balancer(tmp_path: Path, relay: Relay) -> Iterator[str]:
     # The relay is slower than a node, and must not fail a check on a busy machine.
     config = SHIPPED.replace("timeout check 1s", "timeout check 30s").replace("inter 500ms", "inter 30s")
-    with haproxy(tmp_path, Node(relay.behind.process, relay.address), config) as address:
+    with haproxy(tmp_path, dataclasses.replace(relay.behind, address=relay.address), config) as address:
         yield address
 
 

@@ -311,6 +311,7 @@ class TaskInfo(TypedDict):
     unique_key: NotRequired[str]
     key: NotRequired[str]
     handed_back: NotRequired[bool]
+    scheduled_for: NotRequired[str]
     next_attempt_at: NotRequired[str]
     deadline_at: NotRequired[str]
     worker: NotRequired[str]
@@ -326,6 +327,8 @@ class LeasedTask(TypedDict):
     payload: Json
     attempt: int
     attempts_max: NotRequired[int]
+    priority: NotRequired[int]
+    scheduled_for: NotRequired[str]
     lease_token: str
     lease_until: str
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any
 
 
@@ -20,6 +21,13 @@ class RunningTask:
     kwargs: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
     trace: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
     """The trace context of the code that sent the task, as headers such as `traceparent`."""
+    scheduled_for: datetime | None = None
+    """For a task of a schedule: the time that it stands for, in UTC."""
+
+
+def scheduled_time(text: str | None) -> datetime | None:
+    """Reads the `scheduled_for` of a task or a lease."""
+    return datetime.fromisoformat(text.replace("Z", "+00:00")) if text else None
 
 
 class UnknownTaskError(Exception):

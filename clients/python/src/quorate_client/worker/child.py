@@ -205,8 +205,8 @@ class Child:
                 task.run.cancel()
 
     def _start(self, number: int, start_by: float, is_alone: bool, *fields: Any) -> None:
-        task_id, queue, payload, attempt, attempts_max = fields
-        task = Leased(task_id, queue, payload, attempt, token="", until=0.0, attempts_max=attempts_max)
+        task_id, queue, payload, attempt, attempts_max, scheduled_for = fields
+        task = Leased(task_id, queue, payload, attempt, "", 0.0, attempts_max=attempts_max, scheduled_for=scheduled_for)
         self._attempts[number] = task
         function = find(self._app.functions, task.name) if is_alone and not task.is_run else None
         if function is not None and not function.is_async and function.app.caller.codec is not None:

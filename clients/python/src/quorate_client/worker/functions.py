@@ -16,7 +16,7 @@ from typing import Any
 
 from ..current import framework, tracing
 from ..current.hooks import Hooks
-from ..current.running import RunningTask, UnknownTaskError, running
+from ..current.running import RunningTask, UnknownTaskError, running, scheduled_time
 from ..durable.errors import NOT_STORED, Fail
 from ..errors import NotFoundError, QuorateError, Retry
 from ..tasks.names import find
@@ -86,7 +86,8 @@ async def run(
         return Failed(describe(error), retry=not isinstance(error, NotFoundError))
     except TypeError as error:
         return Failed(f"an argument of `{task.name}` does not fit its annotation: {error}", retry=False)
-    current = RunningTask(leased.id, task.name, leased.queue, leased.attempt, args, kwargs, _trace_of(payload))
+    trace, scheduled_for = _trace_of(payload), scheduled_time(leased.scheduled_for)
+    current = RunningTask(leased.id, task.name, leased.queue, leased.attempt, args, kwargs, trace, scheduled_for)
     running.set(current)
     try:
         with around_call(), tracing.span_of(current):

@@ -15,6 +15,9 @@ AHEAD_SECONDS = 0.25
 
 HELD_MAX = 2000
 
+OUTAGE_SECONDS = 24 * 3600.0
+"""Time for which a worker repeats a report. Leases begin again after an outage, so a late report still counts."""
+
 SETTLED_SECONDS = 1.0
 """The worker holds in advance at most as many tasks as the cluster has taken back in this time."""
 
@@ -38,6 +41,8 @@ class Leased:
     """True if its result is of no use: the lease is lost, or the worker stops."""
     attempts_max: int | None = None
     """The lease of a task has it. The worker sets that of a run."""
+    priority: int = 0
+    scheduled_for: str | None = None
     is_run: bool = field(init=False)
     """True for a workflow or an actor. Its `queue` is its kind."""
     names_a_function: bool = field(init=False)

@@ -17,10 +17,16 @@ from .reports import several
 
 log = logging.getLogger("quorate.worker")
 
+STOP_SHARE = 0.1
+"""The part of a lease that a function gets for stopping if the lease cannot be extended."""
+
+ANSWER_SECONDS = 1.0
+"""The least time that the cluster gets for an extension. The worker may have been too busy to ask earlier."""
+
 
 class Leases:
     def __init__(self, protocol: Protocol, holdings: Holdings, lost: Callable[[Leased], None]) -> None:
-        """`lost` is called in the present event loop for a task that was cancelled, or that another worker may have."""
+        """`lost` is called in the present event loop for a task that was cancelled, or that another worker may get."""
         self._protocol = protocol
         self._holdings = holdings
         self._lost = lost
@@ -42,7 +48,7 @@ class Leases:
                         extending[task] = asyncio.create_task(self._extend(task, failures))
                 if failures:
                     ids = [task.id for task, _ in failures]
-                    log.warning("the lease of %s ends: %s", several(ids), failures[0][1])
+                    log.warning("the lease of %s is not extended: %s", several(ids), failures[0][1])
                     failures.clear()
         finally:
             for request in extending.values():
@@ -74,14 +80,35 @@ class Leases:
             await asyncio.wrap_future(ended)
 
     async def _extend(self, task: Leased, failures: list[tuple[Leased, QuorateError]]) -> None:
+        """Tries until the cluster has answered. Stops the function before another worker may start the task."""
+        stop_at = max(task.until - STOP_SHARE * self._protocol.lease_seconds, time.monotonic() + ANSWER_SECONDS)
+        # A worker that is cut off cannot tell that from an outage. Nobody else starts a task after its last attempt.
+        stop = asyncio.get_running_loop().call_later(stop_at - time.monotonic(), self._stop_unless_last, task)
+        try:
+            while error := await self._try_to_extend(task):
+                if task in self._holdings.stopping:
+                    return  # The refused request has told the cluster that the function still runs.
+                if task.is_done or task.is_given_back:
+                    return  # Its outcome has arrived meanwhile, or the answer to that will tell.
+                failures.append((task, error))
+                if isinstance(error, ConflictError | NotFoundError):
+                    return self._stop(task)
+                await asyncio.sleep(ANSWER_SECONDS)
+        finally:
+            stop.cancel()
+
+    async def _try_to_extend(self, task: Leased) -> QuorateError | None:
         try:
             await self._protocol.extend(task)
         except QuorateError as error:
-            if task in self._holdings.stopping:
-                return  # The refused request has told the cluster that the function still runs.
-            if task.is_done:
-                return  # Its outcome has arrived meanwhile, or the answer to that will tell.
-            failures.append((task, error))
-            if isinstance(error, ConflictError | NotFoundError):
-                with contextlib.suppress(RuntimeError):  # The worker's loop has ended.
-                    self._loop.call_soon_threadsafe(self._lost, task)
+            return error
+        return None
+
+    def _stop_unless_last(self, task: Leased) -> None:
+        if task.attempt != task.attempts_max and not task.is_done and not task.is_given_back:
+            log.warning("%s is stopped, because its lease cannot be extended", task.id)
+            self._stop(task)
+
+    def _stop(self, task: Leased) -> None:
+        with contextlib.suppress(RuntimeError):  # The worker's loop has ended.
+            self._loop.call_soon_threadsafe(self._lost, task)

@@ -233,7 +233,7 @@ class Process:
         if self.is_shared and not attempt.stays:
             attempt.start_by = time.monotonic() + BLOCKED_SECONDS
         task = attempt.task
-        fields = task.id, task.queue, task.payload, task.attempt, task.attempts_max
+        fields = task.id, task.queue, task.payload, task.attempt, task.attempts_max, task.scheduled_for
         self._send(frame(channel.RUN, attempt.number, attempt.start_by, not self.is_shared, *fields))
         if attempt.function is not None and not needs_loop(attempt.function):
             self._set_timer(attempt, is_on=True)

@@ -13,7 +13,7 @@ from ..transport.http import Caller, decode, encode
 from ..transport.long_poll import LongPoll
 from ..types import LeasedTask, TaskInfo
 from ..values.spans import span_text, time_left
-from .leased import Leased
+from .leased import OUTAGE_SECONDS, Leased
 from .runs.protocol import HAND_BACK_SECONDS, RunProtocol
 
 ERROR_BYTES_MAX = 8 * 1024
@@ -65,7 +65,7 @@ class Protocol:
         content = b'{"tasks":[' + b",".join(results) + b"]}"
         path = f"/v1/queues/{queue}/complete"
         response = await self._caller.request(
-            "POST", path, content=content, timeout=self.lease_seconds, queue=queue, holds_lease=True
+            "POST", path, content=content, timeout=OUTAGE_SECONDS, queue=queue, holds_lease=True
         )
         return cast("list[Completed]", response.json()["tasks"])
 
@@ -102,7 +102,7 @@ class Protocol:
         body = {"lease_token": task.token, "lease": span_text(self.lease_seconds), "hooks": names}
         await self._change(task, "extend", body, timeout=HOOKS_SECONDS)
 
-    async def _change(self, task: Leased, action: str, body: object, timeout: float | None = None) -> TaskInfo:
+    async def _change(self, task: Leased, action: str, body: object, timeout: float = OUTAGE_SECONDS) -> TaskInfo:
         path = f"/v1/tasks/{task.id}/{action}"
         response = await self._caller.request(
             "POST", path, content=encode(body), timeout=timeout, queue=task.queue, holds_lease=True
@@ -117,7 +117,8 @@ def completion(task: Leased, result: bytes) -> bytes:
 
 def _leased(task: LeasedTask, queue: str, until: float) -> Leased:
     fields = task["id"], queue, task["payload"], task["attempt"], task["lease_token"], until
-    return Leased(*fields, attempts_max=task.get("attempts_max"))
+    priority, scheduled_for = task.get("priority", 0), task.get("scheduled_for")
+    return Leased(*fields, attempts_max=task.get("attempts_max"), priority=priority, scheduled_for=scheduled_for)
 
 
 def _shortened(text: str, bytes_max: int) -> str:

@@ -11,10 +11,11 @@ lease ───────────────▶ waiting ─────�
 from __future__ import annotations
 
 import asyncio
-import collections
+import bisect
 import contextlib
 import functools
 import logging
+import math
 import os
 import socket
 import time
@@ -31,6 +32,7 @@ from .functions import Failed, HandedBack, Outcome
 from .lease_requests import LeaseRequests
 from .leased import Holdings, Leased
 from .leases import Leases
+from .priorities import Priorities
 from .protocol import Protocol
 from .reports import Reports
 from .retries import DeclaredRetries
@@ -106,8 +108,9 @@ class Worker:
         self._holdings = Holdings(concurrency)
         self._reports = Reports(self._protocol, self._holdings, self)
         self._requests = LeaseRequests(self._reports, self._holdings)
-        self._waiting: collections.deque[tuple[Leased, float]] = collections.deque()
-        """Tasks without a place, and the time by which each must have one."""
+        self._waiting: list[tuple[Leased, float]] = []
+        """Tasks without a place, by priority, and the time by which each must have one."""
+        self._priorities = Priorities()
         self._running: dict[asyncio.Task[None], Leased] = {}
         self._stop = asyncio.Event()
         self._retries = DeclaredRetries(app)
@@ -212,23 +215,28 @@ class Worker:
         may_repeat = of_runs or all(
             task.options.get("retries") != 0 for task in self.app.functions.values() if is_former or task.queue == queue
         )
-        in_advance, has_more = may_repeat, False
+        in_advance, has_more, priorities = may_repeat, False, self._priorities
         while True:
             if not of_runs:
                 await self._retries.read_default(queue)
-            while (room := self._room(in_advance)) <= 0:
-                await self._holdings.wait_for_change()
+            # Workflows and actors have no priority, and never wait for a queue that has one.
+            while (pause := None if of_runs else priorities.pause(queue)) or (room := self._room(in_advance)) <= 0:
+                await self._holdings.wait_for_change(pause or None)
+            is_look = pause is not None
             # While it waits for one queue, the room may be needed for another.
-            max_tasks = room if has_more or is_only else 1
-            wait = BUSY_WAIT if has_more and not is_only else WAIT
+            max_tasks = room if (has_more or is_only) and not is_look else 1
+            wait = WAIT if is_only or not has_more else 0.0 if priorities.holds_up_others(queue) else BUSY_WAIT
             try:
                 request = functools.partial(lease, max_tasks=max_tasks, wait=wait)
                 tasks = await self._requests.ask(request, timeout=ANSWER_SECONDS if has_more else 0.0)
             except (QuorateError, ValueError, RecursionError) as error:
                 log.warning("no tasks of `%s` can be leased: %s", queue, error)
+                priorities.forget(queue)
                 await asyncio.sleep(1.0)
                 continue
             has_more = bool(tasks)
+            if not of_runs and not is_only:
+                tasks = self._rank(queue, tasks, asked=max_tasks, is_look=is_look)
             known = [task for task in tasks if self._admit(task)]
             if tasks:
                 in_advance = may_repeat and (of_runs or all(task.attempt != task.attempts_max for task in tasks))
@@ -237,6 +245,16 @@ class Worker:
             self._start_waiting()
             if tasks and not known:
                 await asyncio.sleep(UNKNOWN_PAUSE)
+
+    def _rank(self, queue: str, tasks: list[Leased], *, asked: int, is_look: bool) -> list[Leased]:
+        """Notes the priorities of a lease, and returns its tasks. A look releases a task that must wait for others."""
+        held_up_others = self._priorities.holds_up_others(queue)
+        self._priorities.leased(queue, tasks, asked)
+        if held_up_others:
+            self._holdings.notify()
+        if is_look and self._priorities.pause(queue) is not None:
+            self._reports.release(tasks.pop())
+        return tasks
 
     def _room(self, in_advance: bool) -> int:
         # A function that could not be stopped keeps its place, although its task is gone.
@@ -263,26 +281,29 @@ class Worker:
                 return False
             task.attempts_max = attempts_max(self.app, task)
         self._holdings.add(task)
-        self._waiting.append((task, time.monotonic() + START_SECONDS))
+        bisect.insort(self._waiting, (task, time.monotonic() + START_SECONDS), key=lambda held: -held[0].priority)
         return True
 
     async def _release_overdue(self) -> None:
         """Gives tasks that wait here to workers with a free place."""
         while True:
             await asyncio.sleep(START_SECONDS / 4)
-            while self._waiting and self._waiting[0][1] < time.monotonic():
+            if self._release_waiting(before=time.monotonic()):
                 self._holdings.stalled(START_SECONDS)
-                self._release_first()
 
-    def _release_first(self) -> None:
-        task, _ = self._waiting.popleft()
-        if not task.is_given_back:
-            self._reports.release(task)
+    def _release_waiting(self, before: float = math.inf) -> bool:
+        """Releases the tasks that must have a place before this time. True if there were any."""
+        overdue = [task for task, start_by in self._waiting if start_by < before]
+        self._waiting = [held for held in self._waiting if held[1] >= before]
+        for task in overdue:
+            if not task.is_given_back:
+                self._reports.release(task)
+        return bool(overdue)
 
     def _start_waiting(self) -> None:
         """Starts leased tasks, `concurrency` at a time."""
         while self._waiting and len(self._running) < self.concurrency and not self._stop.is_set():
-            task, _ = self._waiting.popleft()
+            task, _ = self._waiting.pop(0)
             if not task.is_given_back:
                 task.run = self._loop.create_task(self._run(task))
                 self._running[task.run] = task
@@ -337,8 +358,7 @@ class Worker:
 
     async def _finish(self) -> None:
         """Releases the tasks that have not started. The others fail if they are not done after the grace period."""
-        while self._waiting:
-            self._release_first()
+        self._release_waiting()
         self._runner.drain()
         if self._running:
             log.info(
