@@ -39,6 +39,13 @@ def tasks(task_id: str) -> TaskInfo:
     return app.tasks.get(task_id)
 
 
+def documents() -> int:
+    app.orders.cancel("ord_1")
+    app.enqueue_all([refresh_prices.s()])
+    app.collection("users").delete("ada")
+    return app.documents.put("users", "ada", {})
+
+
 def runs() -> str:
     run = ship.start("ord_1", key="ord_1")
     run.signal("picked")

@@ -1,12 +1,14 @@
 """Checked by mypy, and never run: the types that users of the package see."""
 
 import asyncio
+from collections.abc import AsyncIterator, Iterator
 from typing import TypedDict
 
 from typing_extensions import assert_type
 
-from quorate_client import Actor, AsyncResult, Child, ChildEnd, Handle, Quorate, Workflow
-from quorate_client.types import Order, Page
+from quorate_client import Actor, AsyncResult, Child, ChildEnd, Collection, FeedPage, Handle, Quorate, Workflow
+from quorate_client.api.erasures import AcceptedErasure, AffectedEntity
+from quorate_client.types import DocumentInfo, Order, Page
 
 app = Quorate("http://127.0.0.1:8080")
 
@@ -32,6 +34,12 @@ async def asynchronous() -> None:
     assert_type(await send_receipt("ord_1"), str)
     assert_type(await app.enqueue_all([count.s("a"), count.s("b")]), list[AsyncResult[int]])
     assert_type(await app.orders.list(limit=3), Page[Order])
+    users: Collection = app.collection("users")
+    assert_type(await users.put("ada", {}, ttl="1h"), int)
+    assert_type(await users.only("name").find_one(name="Ada"), DocumentInfo | None)
+    assert_type(await app.erasures.create(email="ada@example.org"), AcceptedErasure)
+    assert_type(app.feed.read(0), AsyncIterator[FeedPage])
+    await users.put(7, {})  # type: ignore[arg-type]
     send_receipt.delay(1)  # type: ignore[arg-type]
     send_receipt.apply_async("ord_1", countdwn=1)  # type: ignore[call-arg]
 
@@ -40,6 +48,10 @@ def synchronous() -> None:
     assert_type(count("a"), int)
     assert_type(count.delay("a").wait(timeout=10), int)
     assert_type(app.sync.orders.get("ord_1"), Order)
+    assert_type(app.sync.collection("users").put("ada", {}), int)
+    assert_type(app.sync.collection("users").only("name").count(), int)
+    assert_type(app.sync.erasures.create(email="ada@example.org", dry_run=True), Page[AffectedEntity])
+    assert_type(app.sync.feed.read(0), Iterator[FeedPage])
     app.sync.orders.get(1)  # type: ignore[arg-type]
 
 

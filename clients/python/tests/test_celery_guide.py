@@ -1,6 +1,5 @@
 """Runs the code blocks of the manual that show Celery's chain, group and chord as workflows."""
 
-import operator
 import re
 from pathlib import Path
 
@@ -71,12 +70,3 @@ async def test_the_manuals_hook_takes_both_kinds_of_arguments(quorate_test):
         await app.enqueue_all([send_receipt.s("ord_1"), send_receipt.s(order_id="ord_2")])
         await env.settle()
     assert sorted(tickets) == ["ord_1", "ord_2"]
-
-
-def test_celerys_comparisons_of_the_status_are_not_silently_false():
-    result = Quorate("http://127.0.0.1:1").result("tsk_mail.1")
-    for compare in (operator.eq, operator.ne):
-        with pytest.raises(TypeError, match=r"result.status\(\) =="):
-            compare(result.status, "SUCCESS")
-    with pytest.warns(RuntimeWarning, match="is a method"):
-        assert result.status not in frozenset({"SUCCESS", "FAILURE"})

@@ -58,7 +58,7 @@ def test_lists_prefixes_text_bounds_fields_and_counts(app):
     people.put_many({f"p{at}": {"name": name, "status": named[name], "prefix": at} for at, name in enumerate(named)})
     assert ids(people.find(status=["open", "paid"], name=Prefix("Ad"), order="-name")) == ["p1", "p0"]
     assert ids(people.find(order="name", gt="Adam & Eve", lte="true")) == ["p2", "p3"]
-    assert ids(people.find(order="name", lte='"10"')) == ["p4"]
+    assert ids(people.find(order="name", lte="10")) == ids(people.find(order="name", lte='"10"')) == ["p4"]
     assert people.only("name").find_one(prefix=2)["document"] == {"name": "Adele"}
     assert (people.count(), people.count(status={"open", "void"}), people.count(name=Prefix("Ada"))) == (5, 3, 2)
     with pytest.raises(TypeError, match="prefix of `name`"):
@@ -77,3 +77,48 @@ async def test_json_patch_changes_one_element_or_nothing(app):
 def test_put_many_splits_more_bytes_than_one_request_takes(app):
     app.sync.documents.put_many("large", {str(number): "x" * 200_000 for number in range(7)})
     assert app.sync.collection("large").count() == 7
+
+
+def test_a_bound_of_type_str_is_a_text(app):
+    parts = app.sync.collection("parts", indexes=[["code"]])
+    codes = ['"big" bolt', "-5", "007", "1e3", 5, 1000]
+    parts.put_many({f"p{at}": {"code": code} for at, code in enumerate(codes)})
+    assert ids(parts.find(order="code", gte='"big" bolt', lt="007")) == ["p0", "p1"]
+    assert ids(parts.find(order="code", gt="-5", lte="1e3")) == ["p2", "p3"]
+    assert ids(parts.find(order="code", gte=5)) == ["p4", "p5"]
+
+
+def test_each_write_takes_the_values_of_a_query(app):
+    loans = app.sync.collection("loans", indexes=[["rates.amount"], ["rates.due"]])
+    amount, due = Decimal("12345678901234567890.01"), datetime(2030, 1, 1, tzinfo=timezone(timedelta(hours=2)))
+    document = {"rates": ({"amount": amount, "due": due, "paid": None},)}
+    loans.put("put", document)
+    loans.put_many({"many": document, "merged": {}, "patched": {}})
+    loans.patch("merged", document)
+    loans.json_patch("patched", [{"op": "add", "path": "/rates", "value": document["rates"]}])
+    assert loans.count({"rates.amount": amount}) == loans.count({"rates.due": due.astimezone(timezone.utc)}) == 4
+    assert loans.count({"rates.amount": amount + Decimal("0.01")}) == 0
+
+
+@pytest.mark.parametrize(
+    ("value", "error", "text"),
+    [
+        ([{7: 12}], TypeError, "key 7"),
+        ({None: 1}, TypeError, "key None"),
+        ({1, 2}, TypeError, "set"),
+        (datetime.fromisoformat("2030-01-01"), ValueError, "time zone"),
+        (Decimal("NaN"), ValueError, "no JSON number"),
+    ],
+)
+def test_each_write_refuses_a_value_that_would_change(app, value, error, text):
+    unfit = app.sync.collection("unfit")
+    unfit.put("one", {})
+    for write in (
+        lambda: unfit.put("one", {"value": value}),
+        lambda: unfit.put_many({"one": {"value": value}}),
+        lambda: unfit.patch("one", {"value": value}),
+        lambda: unfit.json_patch("one", [{"op": "add", "path": "/value", "value": value}]),
+    ):
+        with pytest.raises(error, match=text):
+            write()
+    assert unfit.get("one") == {}

@@ -107,12 +107,6 @@ def test_an_order_that_needs_attention_is_cancelled_and_resolved_without_an_even
     assert (order["status"], order["refunded"]) == ("cancelled", USD_20)
 
 
-@pytest.mark.parametrize("resource", ["orders", "payments", "inventory"])
-def test_each_call_also_exists_without_an_event_loop(app, resource):
-    calls = {name for name in dir(getattr(app, resource)) if not name.startswith("_")}
-    assert set(vars(getattr(app.sync, resource))) == calls
-
-
 async def test_orders_have_what_is_on_an_invoice(app):
     await app.inventory.put("bowl", on_hand=10)
     order = await app.orders.place(

@@ -3,23 +3,25 @@
 from __future__ import annotations
 
 import copy
-import math
+import functools
+import inspect
 import re
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from datetime import datetime
 from decimal import Decimal
-from functools import partial
-from typing import Any, TypeVar
+from typing import Any, Concatenate, ParamSpec, TypeVar
 from urllib.parse import quote
 
-from typing_extensions import TypedDict
+from typing_extensions import Self, TypedDict
 
 from ..errors import ApiError, NotFoundError, VersionMismatchError
-from ..transport.http import Caller, blocking, encode
+from ..transport.http import Caller
 from ..types import DocumentInfo, Page
+from .document_json import document_json
+from .modes import M, Request, Resource
 from .resources import Documents
 
 
@@ -30,6 +32,7 @@ class Prefix:
     text: str
 
 
+P = ParamSpec("P")
 T = TypeVar("T")
 Scalar = str | int | float | bool | Decimal | datetime | None
 Condition = Scalar | Prefix | Sequence[Scalar] | AbstractSet[Scalar]
@@ -53,29 +56,43 @@ class CollectionInfo(TypedDict):
     version: int
 
 
-class Collection:
+def _by_id(method: Callable[Concatenate[Any, str, P], Coroutine[Any, Any, T]]) -> Request[P, T]:
+    """A method of `Documents`, with the collection's name as its first argument."""
+
+    async def call(collection: Collection[Any], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return await method(Documents(collection._caller), collection.name, *args, **kwargs)
+
+    signature = inspect.signature(method)
+    own, _, *others = signature.parameters.values()
+    functools.update_wrapper(call, method)
+    vars(call)["__signature__"] = signature.replace(parameters=[own, *others])
+    return Request(call)
+
+
+class Collection(Resource[M]):
     """The documents of one collection. Its reads and writes by id are those of `app.documents`.
 
     The first query that lacks an index declares `indexes`. It keeps those that other programs have declared.
     """
 
-    def __init__(self, caller: Caller, name: str, indexes: Indexes = ()) -> None:
+    get = _by_id(Documents.get)
+    get_with_version = _by_id(Documents.get_with_version)
+    put = _by_id(Documents.put)
+    put_many = _by_id(Documents.put_many)
+    patch = _by_id(Documents.patch)
+    json_patch = _by_id(Documents.json_patch)
+    delete = _by_id(Documents.delete)
+
+    def __init__(self, caller: Caller, name: str, indexes: Indexes = (), mode: M | None = None) -> None:
+        super().__init__(caller, mode)
         if isinstance(indexes, str):
             raise TypeError(f"`indexes` is a list, such as [[{indexes!r}]]")
         self.name = name
         self.indexes = [[index] if isinstance(index, str) else list(index) for index in indexes]
-        self._caller = caller
         self._path = f"/v1/collections/{quote(name, safe='')}"
         self._fields: str | None = None
-        documents = Documents(caller)
-        self.get = partial(documents.get, name)
-        self.get_with_version = partial(documents.get_with_version, name)
-        self.put = partial(documents.put, name)
-        self.put_many = partial(documents.put_many, name)
-        self.patch = partial(documents.patch, name)
-        self.json_patch = partial(documents.json_patch, name)
-        self.delete = partial(documents.delete, name)
 
+    @Request
     async def declare(self, *, drop_others: bool = False) -> CollectionInfo:
         """Adds the missing indexes. Call it early for a large collection: they are built in the background."""
         while True:
@@ -94,12 +111,13 @@ class Collection:
             except VersionMismatchError:
                 continue  # Somebody else changed the indexes meanwhile.
 
-    def only(self, field: str, /, *others: str) -> Collection:
+    def only(self, field: str, /, *others: str) -> Self:
         """The same collection, whose queries return only these fields: `users.only("name", "to.email").find(…)`."""
         projected = copy.copy(self)
         projected._fields = ",".join([field, *others])
         return projected
 
+    @Request
     async def find(
         self,
         where: Mapping[str, Condition] | None = None,
@@ -117,8 +135,7 @@ class Collection:
         """The documents whose fields have these values: `find(status=["open", "paid"], order="-total", gte=1000)`.
 
         `where` takes the fields that cannot be keywords: `find({"address.city": "Oslo"})`. `order` and the bounds apply
-        to the last field of the index. A bound such as `"1000"` is a number; `'"1000"'` is the text. While the index is
-        being built, it waits up to the app's timeout.
+        to the last field of the index. While the index is being built, it waits up to the app's timeout.
         """
         params = _query({**(where or {}), **equal}, order, {"gt": gt, "gte": gte, "lt": lt, "lte": lte})
         if not params and self._fields is None:
@@ -126,10 +143,12 @@ class Collection:
         page = {"limit": limit, "starting_after": starting_after, "fields": self._fields}
         return await self._read(Page[DocumentInfo], {**params, **page})
 
+    @Request
     async def find_one(self, where: Mapping[str, Condition] | None = None, /, **query: Any) -> DocumentInfo | None:
         """The first result of `find`, or `None`. An index does not make a value unique."""
         return next(iter((await self.find(where, limit=1, **query))["data"]), None)
 
+    @Request
     async def count(
         self,
         where: Mapping[str, Condition] | None = None,
@@ -162,30 +181,6 @@ class Collection:
                     raise
 
 
-class BlockingCollection:
-    """A `Collection` for code without an event loop."""
-
-    def __init__(self, collection: Collection) -> None:
-        self._collection = collection
-        self.name = collection.name
-        self.indexes = collection.indexes
-        self.get = blocking(collection.get)
-        self.get_with_version = blocking(collection.get_with_version)
-        self.put = blocking(collection.put)
-        self.put_many = blocking(collection.put_many)
-        self.patch = blocking(collection.patch)
-        self.json_patch = blocking(collection.json_patch)
-        self.delete = blocking(collection.delete)
-        self.declare = blocking(collection.declare)
-        self.find = blocking(collection.find)
-        self.find_one = blocking(collection.find_one)
-        self.count = blocking(collection.count)
-
-    def only(self, field: str, /, *others: str) -> BlockingCollection:
-        """The same collection, whose queries return only these fields."""
-        return BlockingCollection(self._collection.only(field, *others))
-
-
 def _query(where: Mapping[str, Condition], order: str | None, bounds: Mapping[str, Bound | None]) -> dict[str, str]:
     params = {name: _bound_text(bound) for name, bound in bounds.items() if bound is not None}
     for field, condition in where.items():
@@ -194,26 +189,18 @@ def _query(where: Mapping[str, Condition], order: str | None, bounds: Mapping[st
             if order.removeprefix("-") != field:
                 raise TypeError(f"a query with a prefix of `{field}` is sorted by that field, and has no other prefix")
             params["prefix"] = condition.text
-        elif isinstance(condition, Sequence | AbstractSet) and not isinstance(condition, str):
+        elif isinstance(condition, Sequence | AbstractSet) and not isinstance(condition, str | bytes):
             params[f"in.{field}"] = f"[{','.join(map(_text, condition))}]"
         else:
             params[f"eq.{field}"] = _text(condition)
     return params if order is None else {**params, "order": order}
 
 
-def _text(value: Scalar) -> str:
+def _text(value: object) -> str:
     """A value as JSON, so that the text "1" does not find the number 1."""
-    if isinstance(value, datetime):
-        if value.utcoffset() is None:
-            raise ValueError(f"the time {value} needs a time zone")
-        return encode(value.isoformat()).decode()
-    if isinstance(value, Decimal):
-        if not math.isfinite(value):
-            raise ValueError(f"{value} is no JSON number")
-        return str(value)
-    return encode(value).decode()
+    return document_json(value).decode()
 
 
 def _bound_text(bound: Bound) -> str:
-    """The node reads a text that may be a number, a time or a quoted text. Any other text gets quotes."""
-    return bound if isinstance(bound, str) and re.match(r'\s*[-\d"]', bound) else _text(bound)
+    """The manual of 0.1.5 puts quotes around a text that looks like a number. That bound is JSON already."""
+    return bound if isinstance(bound, str) and re.fullmatch(r'"-?\d[\d.eE+-]*"', bound) else _text(bound)

@@ -9,9 +9,10 @@ from urllib.parse import quote
 
 from typing_extensions import NotRequired, TypedDict, Unpack
 
-from ..transport.http import Caller, blocking
 from ..types import Page
+from ..values.either import Either
 from ..values.spans import time_text
+from .modes import Awaits, Blocks, M, Request, Resource, overloaded_request
 
 ROUTE = "/admin/v1/erasures"
 PAIRS = {
@@ -77,16 +78,32 @@ class Erasure(TypedDict):
     gone_from_backups_by: str | None
 
 
-class Erasures:
-    def __init__(self, caller: Caller) -> None:
-        self._caller = caller
-
+class Erasures(Resource[M]):
     @overload
-    async def create(
-        self, *, dry_run: Literal[False] = False, idempotency_key: str | None = None, **subject: Unpack[Subject]
+    def create(
+        self: Erasures[Blocks],
+        *,
+        dry_run: Literal[False] = False,
+        idempotency_key: str | None = None,
+        **subject: Unpack[Subject],
     ) -> AcceptedErasure: ...
     @overload
-    async def create(self, *, dry_run: Literal[True], **subject: Unpack[Subject]) -> Page[AffectedEntity]: ...
+    def create(
+        self: Erasures[Blocks], *, dry_run: Literal[True], **subject: Unpack[Subject]
+    ) -> Page[AffectedEntity]: ...
+    @overload
+    def create(
+        self: Erasures[Awaits],
+        *,
+        dry_run: Literal[False] = False,
+        idempotency_key: str | None = None,
+        **subject: Unpack[Subject],
+    ) -> Either[AcceptedErasure]: ...
+    @overload
+    def create(
+        self: Erasures[Awaits], *, dry_run: Literal[True], **subject: Unpack[Subject]
+    ) -> Either[Page[AffectedEntity]]: ...
+    @overloaded_request  # type: ignore[misc] # the decorator gives it the types of the overloads
     async def create(
         self, *, dry_run: bool = False, idempotency_key: str | None = None, **subject: Unpack[Subject]
     ) -> object:
@@ -94,22 +111,17 @@ class Erasures:
         body = {**members(subject), "dry_run": dry_run}
         return await self._caller.write(object, "POST", ROUTE, body, key=idempotency_key)
 
+    @Request
     async def get(self, erasure_id: str) -> Erasure:
         return await self._caller.read(Erasure, f"{ROUTE}/{quote(erasure_id, safe='')}")
 
+    @Request
     async def list(
         self, *, since: datetime | None = None, limit: int = 20, starting_after: str | None = None
     ) -> Page[Erasure]:
         """Newest first."""
         params = {"since": since and time_text(since), "limit": limit, "starting_after": starting_after}
         return await self._caller.read(Page[Erasure], ROUTE, params)
-
-
-class BlockingErasures:
-    def __init__(self, erasures: Erasures) -> None:
-        self.create = blocking(erasures.create)
-        self.get = blocking(erasures.get)
-        self.list = blocking(erasures.list)
 
 
 def members(subject: Subject) -> dict[str, object]:

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Sequence
 from decimal import Decimal
 from typing import Any, Literal, cast
 
 from typing_extensions import NotRequired, TypedDict
 
 from ..errors import ApiError
-from ..transport.http import Caller, blocking, run_blocking
 from ..values.spans import Span, seconds, span_text
+from .modes import M, Request, Resource, Stream
 
 WAIT = 5.0
 """Time for which a reader waits for a change before it asks again. It notices a frozen node only after that."""
@@ -77,21 +77,21 @@ class FeedInfo(TypedDict):
     parts: list[FeedPart]
 
 
-class Feed:
+class Feed(Resource[M]):
     """The changes of the published types. Each part has its own order and its own cursors."""
 
-    def __init__(self, caller: Caller) -> None:
-        self._caller = caller
-
+    @Request
     async def get(self) -> FeedInfo:
         """The published types, and the parts."""
         return await self._caller.read(FeedInfo, "/v1/feed")
 
+    @Request
     async def configure(self, types: Sequence[str], *, retention: Span | None = None) -> FeedInfo:
         """Publishes these types and no others; `[]` turns the feed off. It needs an operator's token."""
         body = {"types": names(types), "retention": None if retention is None else span_text(retention)}
         return await self._caller.write(FeedInfo, "PUT", "/admin/v1/feed", body)
 
+    @Request
     async def page(
         self,
         part: int,
@@ -117,6 +117,7 @@ class Feed:
         answer = await self._caller.request("GET", f"/v1/feed/{part}", params=given, wait=seconds(wait))
         return cast(FeedPage, json.loads(answer.content.decode(), parse_int=_integer))
 
+    @Stream
     async def read(
         self,
         part: int,
@@ -139,34 +140,6 @@ class Feed:
                 part, cursor, types=types, include=include, limit=limit, wait=0 if is_behind else wait
             )
             cursor, is_behind = page["cursor"], page["has_more"]
-            yield page
-
-
-class BlockingFeed:
-    def __init__(self, feed: Feed) -> None:
-        self._feed = feed
-        self.get = blocking(feed.get)
-        self.configure = blocking(feed.configure)
-        self.page = blocking(feed.page)
-
-    def read(
-        self,
-        part: int,
-        cursor: str = "oldest",
-        *,
-        types: Sequence[str] = (),
-        include: Sequence[Include] = (),
-        limit: int = 100,
-        wait: Span = WAIT,
-        follow: bool = True,
-    ) -> Iterator[FeedPage]:
-        """One page after the other, as in `app.feed.read`."""
-        pages = self._feed.read(part, cursor, types=types, include=include, limit=limit, wait=wait, follow=follow)
-
-        async def following() -> FeedPage | None:
-            return await anext(pages, None)
-
-        while (page := run_blocking(following())) is not None:
             yield page
 
 

@@ -1,58 +1,61 @@
-"""Lets code without an event loop call `app.tasks.cancel(id)` and its like, which would otherwise do nothing."""
+"""The answers of calls that have blocked because no event loop was running.
+
+`asyncio.run(app.tasks.get(id))` makes its call before the loop exists, too. So such an answer is both the value and a
+coroutine that returns the value.
+"""
 
 from __future__ import annotations
 
-import asyncio
-import functools
-import inspect
-import sys
-from collections.abc import Callable, Coroutine, Generator
-from typing import Any, NoReturn, TypeVar
-
-T = TypeVar("T")
+from collections.abc import Coroutine, Generator
+from typing import Any, NoReturn
 
 
-def also_blocking(resource: T, blocking: Callable[[], object]) -> T:
-    """Without an event loop, each method of `resource` calls the method of that name in `blocking()`."""
-    for name, method in inspect.getmembers(resource, inspect.iscoroutinefunction):
-        setattr(resource, name, _either(method, blocking))
-    return resource
+def finished(answer: Any, *, has_answer: bool) -> Any:
+    """`None`, `True` and `False` stay as they are if they are an answer, because programs test them with `is`."""
+    if not has_answer:
+        return _Nothing()
+    kind = _KINDS.get(type(answer))
+    return answer if kind is None else kind(answer)
 
 
-def _either(method: Callable[..., Any], blocking: Callable[[], object]) -> Any:
-    @functools.wraps(method)
-    def call(*args: Any, **kwargs: Any) -> Any:
-        if asyncio._get_running_loop() is not None:
-            return method(*args, **kwargs)
-        return _Answer(getattr(blocking(), method.__name__)(*args, **kwargs))
-
-    # `unittest.mock` and asgiref must still take it for an `async def` function.
-    if sys.version_info >= (3, 12):
-        inspect.markcoroutinefunction(call)
-    else:
-        vars(call)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
-    return call
-
-
-class _Answer(dict[str, Any], Coroutine[Any, Any, Any]):
-    """The answer, and also a coroutine that returns it. `asyncio.run(app.tasks.get(id))` calls without a loop, too."""
-
-    def __init__(self, answer: dict[str, Any] | None) -> None:
-        super().__init__(answer or {})
-        self._answer = answer
-
-    def __hash__(self) -> int:  # type: ignore[override] # `asyncio.gather` needs it
-        return id(self)
+class _Finished(Coroutine[Any, Any, Any]):
+    def _value(self) -> Any:
+        return type(self).__bases__[0](self)
 
     def __await__(self) -> Generator[Any, None, Any]:
         yield from ()
-        return self._answer
+        return self._value()
 
     def send(self, value: Any) -> NoReturn:
-        raise StopIteration(self._answer)
+        raise StopIteration(self._value())
 
     def throw(self, error: Any, *_: Any) -> NoReturn:  # type: ignore[override, unused-ignore]
         raise error
 
     def close(self) -> None:
         pass
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """A copy or a pickle has the plain type."""
+        return type(self).__bases__[0], (self._value(),)
+
+
+class _Nothing(dict[str, Any], _Finished):
+    """Stands for the `None` of a method that never has an answer."""
+
+    __hash__ = object.__hash__  # type: ignore[assignment] # `asyncio.gather` needs it
+
+    def _value(self) -> None:
+        return None
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(None), ()
+
+
+def _finished_kind(kind: type) -> type:
+    # `asyncio.gather` needs a hash, also of a container.
+    members = {"__hash__": object.__hash__} if kind in (dict, list, tuple) else {}
+    return type(kind.__name__, (kind, _Finished), {"__module__": __name__, **members})
+
+
+_KINDS = {kind: _finished_kind(kind) for kind in (dict, list, tuple, str, int, float)}

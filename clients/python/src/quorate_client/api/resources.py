@@ -10,26 +10,24 @@ import httpx
 from typing_extensions import TypedDict, Unpack
 
 from ..errors import VersionMismatchError
-from ..transport.http import Caller, conditions, encode
+from ..transport.http import conditions
 from ..transport.outcome import Write
 from ..types import DocumentInfo, Json, Page, QueueInfo, ScheduleInfo, TaskInfo, TaskStatus
-from ..values.either import may_block
 from ..values.spans import Span, span_text
+from .document_json import document_json
+from .modes import M, Request, Resource
 
 BATCH_DOCUMENTS = 500
 BATCH_BYTES = 512 << 10
 """A request of `put_many` ends when it has so many documents, or so many bytes."""
 
 
-class Tasks:
-    def __init__(self, caller: Caller) -> None:
-        self._caller = caller
-
-    @may_block
+class Tasks(Resource[M]):
+    @Request
     async def get(self, task_id: str) -> TaskInfo:
         return await self._caller.read(TaskInfo, f"/v1/tasks/{quote(task_id, safe='')}")
 
-    @may_block
+    @Request
     async def list(
         self,
         *,
@@ -42,17 +40,17 @@ class Tasks:
         params = {"queue": queue, "status": status, "limit": limit, "starting_after": starting_after}
         return await self._caller.read(Page[TaskInfo], "/v1/tasks", params)
 
-    @may_block
+    @Request
     async def cancel(self, task_id: str) -> TaskInfo:
         """The task starts no more. If it runs, its worker stops it when it extends the lease."""
         return await self._caller.write(TaskInfo, "POST", f"/v1/tasks/{quote(task_id, safe='')}/cancel")
 
-    @may_block
+    @Request
     async def retry(self, task_id: str) -> TaskInfo:
         """Runs a failed task again, with all its attempts."""
         return await self._caller.write(TaskInfo, "POST", f"/v1/tasks/{quote(task_id, safe='')}/retry")
 
-    @may_block
+    @Request
     async def delete(self, task_id: str) -> None:
         """Deletes a task that has ended, with its result."""
         await self._caller.write(object, "DELETE", f"/v1/tasks/{quote(task_id, safe='')}")
@@ -73,31 +71,28 @@ class QueueSettings(TypedDict, total=False):
 _QUEUE_SETTINGS = {*QueueSettings.__annotations__, "retry"}
 
 
-class Queues:
-    def __init__(self, caller: Caller) -> None:
-        self._caller = caller
-
-    @may_block
+class Queues(Resource[M]):
+    @Request
     async def get(self, queue: str) -> QueueInfo:
         return await self._caller.read(QueueInfo, f"/v1/queues/{quote(queue, safe='')}")
 
-    @may_block
+    @Request
     async def list(self, *, limit: int = 20, starting_after: str | None = None) -> Page[QueueInfo]:
         """Sorted by name."""
         params = {"limit": limit, "starting_after": starting_after}
         return await self._caller.read(Page[QueueInfo], "/v1/queues", params)
 
-    @may_block
+    @Request
     async def purge(self, queue: str) -> None:
         """Cancels all tasks that wait. The cluster goes on with that after this has returned."""
         await self._caller.write(object, "POST", f"/v1/queues/{quote(queue, safe='')}/purge")
 
-    @may_block
+    @Request
     async def retry_failed(self, queue: str) -> None:
         """Runs all failed tasks again. The cluster goes on with that after this has returned."""
         await self._caller.write(object, "POST", f"/v1/queues/{quote(queue, safe='')}/retry-failed")
 
-    @may_block
+    @Request
     async def configure(self, queue: str, **changes: Unpack[QueueSettings]) -> QueueInfo:
         """Changes some settings, and keeps the others. The answer has no counts."""
         wanted: dict[str, Any] = dict(changes)
@@ -116,39 +111,36 @@ class Queues:
                 continue  # Somebody else changed the queue meanwhile.
 
 
-class Schedules:
+class Schedules(Resource[M]):
     """A schedule creates one task at each of its times."""
 
-    def __init__(self, caller: Caller) -> None:
-        self._caller = caller
-
-    @may_block
+    @Request
     async def put(self, name: str, schedule: Mapping[str, Any]) -> ScheduleInfo:
         """Creates or replaces a schedule: `{"cron": "0 3 * * *", "task": {"queue": …, "payload": …}}`."""
         return await self._caller.write(ScheduleInfo, "PUT", self._path(name), schedule)
 
-    @may_block
+    @Request
     async def get(self, name: str) -> ScheduleInfo:
         return await self._caller.read(ScheduleInfo, self._path(name))
 
-    @may_block
+    @Request
     async def list(self, *, limit: int = 20, starting_after: str | None = None) -> Page[ScheduleInfo]:
         params = {"limit": limit, "starting_after": starting_after}
         return await self._caller.read(Page[ScheduleInfo], "/v1/schedules", params)
 
-    @may_block
+    @Request
     async def delete(self, name: str) -> None:
         await self._caller.write(object, "DELETE", self._path(name))
 
-    @may_block
+    @Request
     async def pause(self, name: str) -> ScheduleInfo:
         return await self._caller.write(ScheduleInfo, "POST", f"{self._path(name)}/pause")
 
-    @may_block
+    @Request
     async def resume(self, name: str) -> ScheduleInfo:
         return await self._caller.write(ScheduleInfo, "POST", f"{self._path(name)}/resume")
 
-    @may_block
+    @Request
     async def trigger(self, name: str, *, idempotency_key: str | None = None) -> ScheduleInfo:
         """Creates a task now. `last_task_id` of the answer names it."""
         return await self._caller.write(ScheduleInfo, "POST", f"{self._path(name)}/trigger", key=idempotency_key)
@@ -158,23 +150,23 @@ class Schedules:
         return f"/v1/schedules/{quote(name, safe='')}"
 
 
-class Documents:
-    """JSON documents in collections.
+class Documents(Resource[M]):
+    """JSON documents in collections. A `datetime` is stored as an RFC 3339 text, and a `Decimal` as a number.
 
     Each change gives a document a higher version. With `if_version`, a change happens only if the document has this
     version, or if there is none for 0. Otherwise it raises `VersionMismatchError`.
     """
 
-    def __init__(self, caller: Caller) -> None:
-        self._caller = caller
-
+    @Request
     async def get(self, collection: str, document_id: str) -> Json:
         return (await self.get_with_version(collection, document_id))[0]
 
+    @Request
     async def get_with_version(self, collection: str, document_id: str) -> tuple[Json, int]:
         response = await self._caller.send("GET", self._path(collection, document_id))
         return response.json(), version(response)
 
+    @Request
     async def put(
         self,
         collection: str,
@@ -190,11 +182,12 @@ class Documents:
             "PUT",
             self._path(collection, document_id),
             params=None if ttl is None else {"ttl": span_text(ttl)},
-            content=encode(document),
+            content=document_json(document),
             headers=conditions(idempotency_key, if_version),
         )
         return version(response)
 
+    @Request
     async def patch(
         self,
         collection: str,
@@ -207,8 +200,9 @@ class Documents:
         """Changes some members, and returns the whole document. `None` removes a member (RFC 7396)."""
         headers = {"content-type": "application/merge-patch+json", **conditions(idempotency_key, if_version)}
         path = self._path(collection, document_id)
-        return (await self._caller.send("PATCH", path, content=encode(changes), headers=headers)).json()
+        return (await self._caller.send("PATCH", path, content=document_json(changes), headers=headers)).json()
 
+    @Request
     async def json_patch(
         self,
         collection: str,
@@ -224,14 +218,15 @@ class Documents:
         """
         headers = {"content-type": "application/json-patch+json", **conditions(idempotency_key, if_version)}
         path = self._path(collection, document_id)
-        return (await self._caller.send("PATCH", path, content=encode(operations), headers=headers)).json()
+        return (await self._caller.send("PATCH", path, content=document_json(operations), headers=headers)).json()
 
+    @Request
     async def put_many(self, collection: str, documents: Mapping[str, Json]) -> None:
         """Creates or replaces documents by their ids, in few requests. After an error, some of them may be stored."""
         path, entries, size = f"/v1/documents/{quote(collection, safe='')}", [], 0
         with Write(None) as write:
             for number, (document_id, document) in enumerate(documents.items(), 1):
-                entries.append(encode({"id": document_id, "document": document}))
+                entries.append(document_json({"id": document_id, "document": document}))
                 size += len(entries[-1])
                 if len(entries) == BATCH_DOCUMENTS or size >= BATCH_BYTES or number == len(documents):
                     content = b'{"documents":[%s]}' % b",".join(entries)
@@ -239,12 +234,14 @@ class Documents:
                     write.took_effect()
                     entries, size = [], 0
 
+    @Request
     async def delete(
         self, collection: str, document_id: str, *, if_version: int | None = None, idempotency_key: str | None = None
     ) -> None:
         path = self._path(collection, document_id)
         await self._caller.write(object, "DELETE", path, key=idempotency_key, if_version=if_version)
 
+    @Request
     async def list(self, collection: str, *, limit: int = 20, starting_after: str | None = None) -> Page[DocumentInfo]:
         """Sorted by id."""
         params = {"limit": limit, "starting_after": starting_after}

@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Any, Literal, cast
 from urllib.parse import quote
 
-from ..transport.http import Caller, conditions, encode
+from ..transport.http import conditions, encode
 from ..types import (
     Address,
     Adjustment,
@@ -27,15 +27,14 @@ from ..types import (
     Units,
 )
 from ..values.spans import Span, span_text, time_text
+from .modes import M, Request, Resource
 
 IMPORT_TIMEOUT = 600.0
 """Time that a node has to import a table."""
 
 
-class Orders:
-    def __init__(self, caller: Caller) -> None:
-        self._caller = caller
-
+class Orders(Resource[M]):
+    @Request
     async def place(
         self,
         *,
@@ -84,9 +83,11 @@ class Orders:
         }
         return await self._caller.write(Order, "POST", "/v1/orders", body, key=idempotency_key, wait=wait)
 
+    @Request
     async def get(self, order_id: str) -> Order:
         return await self._caller.read(Order, f"/v1/orders/{quote(order_id, safe='')}")
 
+    @Request
     async def list(
         self,
         *,
@@ -123,11 +124,13 @@ class Orders:
         }
         return await self._caller.read(Page[Order], "/v1/orders", params)
 
+    @Request
     async def events(self, order_id: str, *, limit: int = 20, starting_after: str | None = None) -> Page[Event]:
         """Oldest first."""
         params = {"limit": limit, "starting_after": starting_after}
         return await self._caller.read(Page[Event], f"/v1/orders/{quote(order_id, safe='')}/events", params)
 
+    @Request
     async def cancel(
         self,
         order_id: str,
@@ -154,30 +157,35 @@ class Orders:
         }
         return await self._change(order_id, "cancel", body, idempotency_key, wait)
 
+    @Request
     async def resolve(
         self, order_id: str, action: str, *, wait: float = 0.0, idempotency_key: str | None = None
     ) -> Order:
         """Takes one of the order's `actions`: `retry`, `acknowledge`, `close` or `refunded_outside`."""
         return await self._change(order_id, "resolve", {"action": action}, idempotency_key, wait)
 
+    @Request
     async def record_payment(
         self, order_id: str, *, amount: Money, reference: str | None = None, idempotency_key: str | None = None
     ) -> Order:
         """Records money that has arrived for an order with `payment="external"`."""
         return await self._change(order_id, "payments", {"amount": amount, "reference": reference}, idempotency_key)
 
+    @Request
     async def undo_payment(self, order_id: str, payment_id: str, *, idempotency_key: str | None = None) -> Order:
         """Undoes one of the order's `payments` that was recorded by mistake."""
         path = f"/v1/orders/{quote(order_id, safe='')}/payments/{quote(payment_id, safe='')}"
         response = await self._caller.send("DELETE", path, headers=conditions(idempotency_key, None))
         return cast(Order, response.json())
 
+    @Request
     async def credit(
         self, order_id: str, *, amount: Money, reason: str | None = None, idempotency_key: str | None = None
     ) -> Order:
         """Lowers what is due for an order with `payment="external"`."""
         return await self._change(order_id, "credits", {"amount": amount, "reason": reason}, idempotency_key)
 
+    @Request
     async def fulfill(
         self,
         order_id: str,
@@ -189,6 +197,7 @@ class Orders:
         """Records what was sent: `items`, or all that is left."""
         return await self._change(order_id, "fulfillments", {"items": items, "tracking": tracking}, idempotency_key)
 
+    @Request
     async def correct_tracking(
         self, order_id: str, fulfillment_id: str, *, tracking: str | None, idempotency_key: str | None = None
     ) -> Order:
@@ -199,6 +208,7 @@ class Orders:
         )
         return cast(Order, response.json())
 
+    @Request
     async def undo_fulfillment(
         self, order_id: str, fulfillment_id: str, *, idempotency_key: str | None = None
     ) -> Order:
@@ -207,6 +217,7 @@ class Orders:
         response = await self._caller.send("DELETE", path, headers=conditions(idempotency_key, None))
         return cast(Order, response.json())
 
+    @Request
     async def take_back(
         self,
         order_id: str,
@@ -232,6 +243,7 @@ class Orders:
         }
         return await self._change(order_id, "returns", body, idempotency_key, wait)
 
+    @Request
     async def refund(
         self,
         order_id: str,
@@ -244,6 +256,7 @@ class Orders:
         """Gives back `amount`, or all that was paid, without a return."""
         return await self._change(order_id, "refunds", {"amount": amount, "reason": reason}, idempotency_key, wait)
 
+    @Request
     async def update(self, order_id: str, changes: Mapping[str, Any], *, idempotency_key: str | None = None) -> Order:
         """Changes `email`, `shipping_address`, `billing_address` or `metadata`. `None` removes a value."""
         path = f"/v1/orders/{quote(order_id, safe='')}"
@@ -259,12 +272,10 @@ class Orders:
         return await self._caller.write(Order, "POST", path, body, key=key, wait=wait)
 
 
-class Payments:
+class Payments(Resource[M]):
     """Payments without an order. Those of orders can only be read."""
 
-    def __init__(self, caller: Caller) -> None:
-        self._caller = caller
-
+    @Request
     async def create(
         self,
         *,
@@ -290,18 +301,22 @@ class Payments:
         }
         return await self._caller.write(Payment, "POST", "/v1/payments", body, key=idempotency_key, wait=wait)
 
+    @Request
     async def get(self, payment_id: str) -> Payment:
         return await self._caller.read(Payment, f"/v1/payments/{quote(payment_id, safe='')}")
 
+    @Request
     async def capture(
         self, payment_id: str, *, amount: Money | None = None, wait: float = 0.0, idempotency_key: str | None = None
     ) -> Payment:
         """Takes the authorized money, or a part of it; the rest is released."""
         return await self._change(payment_id, "capture", {"amount": amount}, wait, idempotency_key)
 
+    @Request
     async def void(self, payment_id: str, *, wait: float = 0.0, idempotency_key: str | None = None) -> Payment:
         return await self._change(payment_id, "void", {}, wait, idempotency_key)
 
+    @Request
     async def refund(
         self, payment_id: str, *, amount: Money | None = None, wait: float = 0.0, idempotency_key: str | None = None
     ) -> Payment:
@@ -315,13 +330,12 @@ class Payments:
         return await self._caller.write(Payment, "POST", path, body, key=key, wait=wait)
 
 
-class Inventory:
-    def __init__(self, caller: Caller) -> None:
-        self._caller = caller
-
+class Inventory(Resource[M]):
+    @Request
     async def get(self, sku: str) -> Stock:
         return await self._caller.read(Stock, stock_path(sku))
 
+    @Request
     async def list(
         self,
         *,
@@ -334,6 +348,7 @@ class Inventory:
         params = {"search": search, "available_max": available_max, "limit": limit, "starting_after": starting_after}
         return await self._caller.read(Page[Stock], "/v1/inventory", params)
 
+    @Request
     async def put(
         self, sku: str, *, on_hand: int | None = None, counted: int | None = None, backorder_limit: int | None = None
     ) -> Stock:
@@ -341,6 +356,7 @@ class Inventory:
         body = {"on_hand": on_hand, "counted": counted, "backorder_limit": backorder_limit}
         return await self._caller.write(Stock, "PUT", stock_path(sku), body)
 
+    @Request
     async def update(
         self, sku: str, *, on_hand: int | None = None, counted: int | None = None, backorder_limit: int | None = None
     ) -> Stock:
@@ -348,10 +364,12 @@ class Inventory:
         body = {"on_hand": on_hand, "counted": counted, "backorder_limit": backorder_limit}
         return await self._caller.write(Stock, "PATCH", stock_path(sku), body)
 
+    @Request
     async def delete(self, sku: str, *, if_version: int | None = None, idempotency_key: str | None = None) -> None:
         """Removes a SKU. Raises `ConflictError` while units are reserved, backordered, or sold and not shipped."""
         await self._caller.write(object, "DELETE", stock_path(sku), key=idempotency_key, if_version=if_version)
 
+    @Request
     async def import_table(
         self,
         table: bytes,
@@ -382,19 +400,23 @@ class Inventory:
         )
         return cast(ImportedStock, response.json())
 
+    @Request
     async def adjust(self, sku: str, *, delta: int, reason: str, idempotency_key: str | None = None) -> Stock:
         """Adds units, or takes some."""
         path = f"{stock_path(sku)}/adjustments"
         return await self._caller.write(Stock, "POST", path, {"delta": delta, "reason": reason}, key=idempotency_key)
 
+    @Request
     async def reserve(self, items: Sequence[Units], *, ttl: Span, idempotency_key: str | None = None) -> Reservation:
         """Holds units of several SKUs for some time, all or none."""
         body = {"items": list(items), "ttl": span_text(ttl)}
         return await self._caller.write(Reservation, "POST", "/v1/reservations", body, key=idempotency_key)
 
+    @Request
     async def reservation(self, reservation_id: str) -> Reservation:
         return await self._caller.read(Reservation, f"/v1/reservations/{quote(reservation_id, safe='')}")
 
+    @Request
     async def update_reservation(
         self,
         reservation_id: str,
@@ -408,14 +430,17 @@ class Inventory:
         body = {"items": list(items)}
         return await self._caller.write(Reservation, "PATCH", path, body, key=idempotency_key, if_version=if_version)
 
+    @Request
     async def commit(self, reservation_id: str) -> Reservation:
         """Takes the units."""
         return await self._change(reservation_id, "commit", {})
 
+    @Request
     async def release(self, reservation_id: str) -> Reservation:
         """Gives the units back."""
         return await self._change(reservation_id, "release", {})
 
+    @Request
     async def extend(self, reservation_id: str, *, ttl: Span) -> Reservation:
         return await self._change(reservation_id, "extend", {"ttl": span_text(ttl)})
 

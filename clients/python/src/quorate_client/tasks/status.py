@@ -1,18 +1,37 @@
-"""Refuses `result.status == "SUCCESS"`. In Celery `status` is a property, and here that would always be false."""
+"""Refuses Celery's checks of a status, which would always be false here.
+
+In Celery `status` is a property, and its values are names such as `"SUCCESS"`.
+"""
 
 from __future__ import annotations
 
 import functools
-import warnings
 from collections.abc import Callable
-from typing import Any, TypeVar, cast
+from typing import Any, NoReturn, TypeVar, cast
 
 F = TypeVar("F", bound=Callable[..., Any])
 
 _ADVICE = (
-    '`status` is a method: write result.status() == "succeeded". '
-    'The other values are "scheduled", "queued", "running", "failed" and "cancelled"'
+    'write result.status() == "succeeded": `status` is a method, and its other values are '
+    '"scheduled", "queued", "running", "failed" and "cancelled"'
 )
+
+
+class Status(str):
+    """The status of a task. Comparing it with a name in upper case raises `TypeError`."""
+
+    def __eq__(self, other: object) -> bool:
+        if isinstance(other, str) and other.isupper():
+            raise TypeError(f'no task has the status "{other}"; {_ADVICE}')
+        return super().__eq__(other)
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    __hash__ = str.__hash__
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return str, (str(self),)
 
 
 def must_be_called(method: F) -> F:
@@ -33,7 +52,9 @@ class _Bound(functools.partial[Any]):
             raise TypeError(_ADVICE)
         return isinstance(other, _Bound) and self.args == other.args
 
-    def __hash__(self) -> int:
-        """`result.status in READY_STATES` asks only for this. But a method may also be a key, so it only warns."""
-        warnings.warn(_ADVICE, RuntimeWarning, stacklevel=2)
-        return hash(self.args)
+    def __hash__(self) -> NoReturn:
+        """`result.status in READY_STATES` asks only for this."""
+        raise TypeError(_ADVICE)
+
+    def __str__(self) -> NoReturn:
+        raise TypeError(_ADVICE)
