@@ -17,25 +17,30 @@ PREFIXES_MAX = 1000
 """Queues whose prefix for keys is remembered."""
 
 
+def generated_key(caller: Caller, queue: str, count: int) -> str:
+    """For a single task, it begins with the prefix that the cluster has named for `queue`. That saves a log entry."""
+    return (caller.key_prefixes.get(queue, "") if count == 1 else "") + fresh_key()
+
+
 async def enqueue(caller: Caller, task: bytes, key: str | None = None, *, queue: str = "") -> TaskInfo:
-    """A generated key begins with the prefix that the cluster has named for `queue`. That saves a log entry."""
     if isinstance(key, str) and key.startswith(unanswered.PREFIX):
         return await _repeat_shared(caller, task, key, queue)
     prefixes = caller.key_prefixes
     if caller.codec is not None:
         task = await _sealed(caller.codec, task)
-    headers = {"idempotency-key": key or prefixes.get(queue, "") + fresh_key()}
+    headers = {"idempotency-key": key or generated_key(caller, queue, 1)}
     answer = await caller.request("POST", "/v1/tasks", content=task, headers=headers, queue=queue)
     if queue and (queue in prefixes or len(prefixes) < PREFIXES_MAX):
         prefixes[queue] = answer.headers.get("idempotency-key-prefix", "")
     return cast(TaskInfo, answer.json())
 
 
-async def enqueue_shared(caller: Caller, tasks: Sequence[bytes], queue: str) -> Sequence[TaskInfo | QuorateError]:
+async def enqueue_shared(
+    caller: Caller, tasks: Sequence[bytes], queue: str, key: str
+) -> Sequence[TaskInfo | QuorateError]:
     """Sends the tasks of different callers. After an unknown outcome, each gets an error with a key of its own."""
     if len(tasks) == 1:
-        return [await enqueue(caller, tasks[0], queue=queue)]
-    key = fresh_key()
+        return [await enqueue(caller, tasks[0], key, queue=queue)]
     try:
         return await _post_batch(caller, tasks, key, queue)
     except (OutcomeUnknownError, NodesUnreachableError) as error:

@@ -10,6 +10,7 @@ from collections.abc import Generator, Iterator, Mapping
 from typing import Any, Generic, Protocol, TypeVar, cast
 from weakref import WeakKeyDictionary
 
+from ..api.pending import Pending
 from ..api.resources import Tasks
 from ..errors import NodesUnreachableError, TaskCancelledError, TaskFailedError, UnavailableError
 from ..transport.client import Client
@@ -21,7 +22,8 @@ from ..values.envelopes import opened
 from ..values.parameters import Parameters
 from . import subtasks
 from .names import find
-from .status import must_be_called
+from .sender import Sending
+from .status import Status, must_be_called
 
 R = TypeVar("R")
 
@@ -66,7 +68,7 @@ class AsyncResult(Generic[R]):
         self,
         app: ResultApp,
         task_id: str | None,
-        sending: asyncio.Future[TaskInfo] | None = None,
+        sending: Sending | None = None,
         *,
         parameters: Parameters | None = None,
     ) -> None:
@@ -86,12 +88,17 @@ class AsyncResult(Generic[R]):
                 "the task has no id: it is sent when its transaction commits; "
                 "use the result after that, or send it at once with with_options(on_commit=False)"
             )
+        if self._sending.late_id is not None:
+            return self._sending.late_id
+        answer = self._sending.answer
+        if answer.done() and not answer.cancelled():
+            return answer.result()["id"]
         raise RuntimeError("the task has no id yet; await what delay() or apply_async() returned")
 
     def __await__(self) -> Generator[Any, None, AsyncResult[R]]:
         self._awaited = True
         if self._id is None and self._sending is not None:
-            self._id = (yield from self._sending.__await__())["id"]
+            self._id = self._sending.late_id or (yield from self._sending.awaited().__await__())["id"]
         return self
 
     def get(self, timeout: float | None = None) -> Either[R]:
@@ -101,7 +108,7 @@ class AsyncResult(Generic[R]):
         event loop it blocks and returns the result itself, as in Celery. `wait` does the same with the right type.
         """
         self._awaited = True
-        return cast("Either[R]", self._get(timeout) if has_loop() else self.wait(timeout))
+        return cast("Either[R]", Pending(self._get(timeout)) if has_loop() else self.wait(timeout))
 
     async def _get(self, timeout: float | None) -> R:
         await self
@@ -129,12 +136,12 @@ class AsyncResult(Generic[R]):
     def status(self) -> Any:
         """The present status, such as `"queued"` or `"succeeded"`. In asynchronous code, await it."""
         self._awaited = True
-        return self._status() if has_loop() else run_blocking(self._read_status(self._app.sync.caller))
+        return Pending(self._status()) if has_loop() else run_blocking(self._read_status(self._app.sync.caller))
 
     def ready(self) -> Any:
         """True if the task has succeeded, has failed or was cancelled. In asynchronous code, await it."""
         self._awaited = True
-        return self._ready() if has_loop() else self.status() in _ENDED
+        return Pending(self._ready()) if has_loop() else self.status() in _ENDED
 
     async def _status(self) -> TaskStatus:
         await self
@@ -144,7 +151,7 @@ class AsyncResult(Generic[R]):
         self._first_read_at = self._first_read_at or time.monotonic()
         task = await Tasks(caller).get(self.id)
         subtasks.warn_if_queued(task, self._first_read_at)
-        return task["status"]
+        return cast(TaskStatus, Status(task["status"]))
 
     async def _ready(self) -> bool:
         return await self._status() in _ENDED
@@ -155,7 +162,7 @@ class AsyncResult(Generic[R]):
     def __del__(self) -> None:
         if not self._awaited:
             warnings.warn(
-                "a task was sent without `await`; errors are only logged, and it is lost if the event loop ends first",
+                "a task was sent without `await`, so its errors are only logged",
                 RuntimeWarning,
                 stacklevel=2,
                 source=self,
