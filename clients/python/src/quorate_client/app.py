@@ -16,32 +16,27 @@ from typing_extensions import Unpack
 
 from .actors.actor import Actor
 from .actors.actor_class import ActorDef
-from .api.collection import Collection, Indexes
-from .api.erasures import Erasures
-from .api.feed import Feed, Include
-from .api.plain_calls import also_blocking
-from .api.resources import Documents, Queues, Schedules, Tasks
-from .api.shop import Inventory, Orders, Payments
-from .blocking import Blocking
+from .api.feed import Include
+from .api.modes import Awaits, call_either, marked_async
+from .blocking import Blocking, Resources
 from .consumer import Consumer, Handler, Start
 from .current import framework
 from .current.hooks import Hook, Hooks
 from .current.running import refuse_in_workflow
 from .durable import turns
 from .durable.kinds import Kind
-from .durable.lists import Runs
 from .tasks import limits
-from .tasks.enqueue import enqueue, enqueue_all, enqueue_shared
+from .tasks.enqueue import enqueue, enqueue_all
 from .tasks.names import check_unambiguous, default_name, find
 from .tasks.options import TaskOptions, check, new_task, resolve
 from .tasks.result import AsyncResult
 from .tasks.schedule import Schedule
+from .tasks.sender import Sender
 from .tasks.task import Signature, Task, encode_all, send_or_defer
-from .transport.batches import Batches
 from .transport.http import AsyncIO, BlockingIO, Caller, run_blocking
 from .transport.retries import Nodes
 from .transport.trust import trust_for
-from .types import TaskInfo
+from .values.either import Either
 from .values.envelopes import BlockingCodec, ValueCodec
 from .values.keys import resource_name
 from .values.spans import Span, per_second, seconds
@@ -72,7 +67,7 @@ class ScheduleDecorator(Protocol):
     def __call__(self, function: Callable[P, R], /) -> Task[P, R, R]: ...
 
 
-class Quorate:
+class Quorate(Resources[Awaits]):
     """A cluster, and the tasks that run on it.
 
     `nodes` are one or more addresses. Requests go to one of them, and to the next one when it fails. By default they
@@ -97,17 +92,8 @@ class Quorate:
         self._verify = trust_for(self.nodes, verify)
         self.caller = Caller(Nodes(self.nodes), AsyncIO(verify=self._verify), token=self.token, timeout=timeout)
         self.caller.codec = codec
-        self.orders = Orders(self.caller)
-        self.payments = Payments(self.caller)
-        self.inventory = Inventory(self.caller)
-        self.tasks = also_blocking(Tasks(self.caller), lambda: self.sync.tasks)
-        self.queues = also_blocking(Queues(self.caller), lambda: self.sync.queues)
-        self.schedules = also_blocking(Schedules(self.caller), lambda: self.sync.schedules)
-        self.documents = Documents(self.caller)
-        self.feed = Feed(self.caller)
+        super().__init__(self.caller, Awaits(self))
         self.consumers: dict[str, Consumer] = {}
-        self.erasures = Erasures(self.caller)
-        self.runs = Runs(self.caller)
         self.kinds: dict[str, Kind] = {}
         """The workflows and actors, by the name of each lane."""
         self.functions: dict[str, Task[..., Any, Any]] = {}
@@ -118,8 +104,7 @@ class Quorate:
         self.further_queues: set[str] = set()
         """Queues that workers serve, although no task or schedule names them."""
         self.hooks = Hooks()
-        self._sending: set[asyncio.Task[TaskInfo]] = set()
-        self._new_tasks = Batches[TaskInfo](lambda queue, tasks: enqueue_shared(self.caller, tasks, queue))
+        self._sender = Sender(self)
         framework.apps.add(self)
 
     @cached_property
@@ -133,10 +118,6 @@ class Quorate:
     async def close(self) -> None:
         """Closes the connections of this event loop."""
         await self.caller.io.close()
-
-    def collection(self, name: str, *, indexes: Indexes = ()) -> Collection:
-        """The documents of a collection, with queries: `app.collection("users", indexes=[["status", "total"]])`."""
-        return Collection(self.caller, name, indexes)
 
     # Declaring tasks
 
@@ -404,25 +385,25 @@ class Quorate:
             on_commit = signature.options.get("on_commit", True)
             send_or_defer(send, [task], on_commit=on_commit, has_codec=self.caller.codec is not None)
             return result
-        # It is sent now, also if the caller does not await it. A codec would hold up or fail a shared request.
-        if key is None and self.caller.codec is None:
-            return AsyncResult(self, None, self._new_tasks.add_in(loop, signature.queue, task), parameters=parameters)
-        sending = asyncio.create_task(enqueue(self.caller, task, key, queue=signature.queue))
-        self._sending.add(sending)
-        sending.add_done_callback(self._sending.discard)
-        return AsyncResult(self, None, sending, parameters=parameters)
+        return AsyncResult(self, None, self._sender.send(loop, signature.queue, task, key), parameters=parameters)
 
-    async def enqueue_all(
+    @marked_async
+    def enqueue_all(
         self, signatures: Iterable[Signature[R]], *, idempotency_key: str | None = None
-    ) -> list[AsyncResult[R]]:
-        """Sends many tasks with few requests. `app.sync.enqueue_all` does it without an event loop."""
+    ) -> Either[list[AsyncResult[R]]]:
+        """Sends many tasks with few requests."""
         calls = list(signatures)
-        if turns.enqueue_with_turn(self, calls, idempotency_key):
-            return [AsyncResult(self, None, parameters=call.parameters) for call in calls]
-        sent = await enqueue_all(self.caller, encode_all(calls, traced=not idempotency_key), idempotency_key)
-        return [
-            AsyncResult(self, task["id"], parameters=call.parameters) for call, task in zip(calls, sent, strict=True)
-        ]
+
+        async def send(caller: Caller) -> list[AsyncResult[R]]:
+            if caller is not self.caller:
+                return self.sync.enqueue_all(calls, idempotency_key=idempotency_key)
+            if turns.enqueue_with_turn(self, calls, idempotency_key):
+                return [AsyncResult(self, None, parameters=call.parameters) for call in calls]
+            sent = await enqueue_all(caller, encode_all(calls, traced=not idempotency_key), idempotency_key)
+            pairs = zip(calls, sent, strict=True)
+            return [AsyncResult(self, task["id"], parameters=call.parameters) for call, task in pairs]
+
+        return cast("Either[list[AsyncResult[R]]]", call_either(self, send))
 
     def send_task(
         self,

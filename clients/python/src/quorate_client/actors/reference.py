@@ -7,7 +7,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, over
 
 from ..current import tracing
 from ..durable.call_options import NO_OPTIONS
-from ..durable.kinds import after_commit, at_once, either, path_of
+from ..durable.kinds import after_commit, at_once, either, either_write, path_of
 from ..durable.receivers import ActorMethod, Method
 from ..durable.replies import reply_to
 from ..durable.targets import op_for
@@ -115,7 +115,7 @@ class ActorRef(Generic[A_co]):
         async def write(caller: Caller) -> None:
             await caller.write(object, method, path, body)
 
-        return either(self._app, write)
+        return either_write(self._app, write)
 
     def _message(
         self, method: Callable[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any]

@@ -8,6 +8,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, Protocol, TypeVar, cast
 from urllib.parse import quote
 
+from ..api.modes import call_either
 from ..current import framework
 from ..tasks.result import has_loop
 from ..tasks.task import TaskApp
@@ -69,6 +70,11 @@ def either(app: Client, request: Callable[[Caller], Coroutine[Any, Any, T]]) -> 
     return cast("Either[T]", request(app.caller) if has_loop() else run_blocking(request(app.sync.caller)))
 
 
+def either_write(app: Client, request: Callable[[Caller], Coroutine[Any, Any, T]]) -> Either[T]:
+    """Like `either`. The request is also sent if its `await` is missing."""
+    return cast("Either[T]", call_either(app, request)) if has_loop() else either(app, request)
+
+
 def at_once(answer: T) -> Either[T]:
     """Like `either`, without a request."""
 
@@ -90,4 +96,4 @@ def after_commit(app: Client, request: Callable[[Caller], Coroutine[Any, Any, ob
 
     if not has_loop() and framework.current.after_commit(send_later):
         return cast("Either[T]", answer)
-    return either(app, send)
+    return either_write(app, send)

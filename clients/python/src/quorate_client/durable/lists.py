@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-from ..transport.http import Caller, blocking
+from ..api.modes import M, Request, Resource
 from ..types import Page
 from .kinds import path_of
 from .types import ActorInfo, RunStatus, WorkflowInfo
 
 
-class Runs:
+class Runs(Resource[M]):
     """Newest first. A kind with lanes has the names `<name>.0`, `<name>.1` and so on."""
 
-    def __init__(self, caller: Caller) -> None:
-        self._caller = caller
-
+    @Request
     async def workflows(
         self,
         *,
@@ -27,6 +25,7 @@ class Runs:
         params = {**filters, "limit": limit, "starting_after": starting_after}
         return await self._caller.read(Page[WorkflowInfo], "/v1/workflows", params)
 
+    @Request
     async def actors(
         self,
         kind: str | None = None,
@@ -38,9 +37,3 @@ class Runs:
         path = "/v1/actors" if kind is None else path_of("actors", kind)
         params = {"status": status, "limit": limit, "starting_after": starting_after}
         return await self._caller.read(Page[ActorInfo], path, params)
-
-
-class BlockingRuns:
-    def __init__(self, runs: Runs) -> None:
-        self.workflows = blocking(runs.workflows)
-        self.actors = blocking(runs.actors)

@@ -1,7 +1,7 @@
 """Sends requests to the nodes.
 
 One implementation serves both kinds of programs. `AsyncIO` suspends, and `BlockingIO` blocks. Coroutines over the
-second never suspend, so `blocking` can run them without an event loop.
+second never suspend, so `run_blocking` can run them without an event loop.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ import ssl
 import threading
 import time
 import urllib.parse
-from collections.abc import AsyncGenerator, Callable, Coroutine, Mapping
+from collections.abc import AsyncGenerator, Coroutine, Mapping
 from decimal import Decimal
-from typing import Any, NamedTuple, ParamSpec, Protocol, TypeVar, cast
+from typing import Any, NamedTuple, Protocol, TypeVar, cast
 
 import httpx
 
@@ -34,7 +34,6 @@ from .retries import RETRIED, Nodes, Retries
 from .wire import Answer, as_response, request_bytes
 
 T = TypeVar("T")
-P = ParamSpec("P")
 
 ATTEMPT_TIMEOUT = 5.0
 """Time that one node has to answer. Nodes give up a write after 2.5 s."""
@@ -395,13 +394,3 @@ def run_blocking(coroutine: Coroutine[Any, Any, T]) -> T:
         return cast(T, end.value)
     coroutine.close()
     raise RuntimeError("the coroutine suspended; it does not use BlockingIO")
-
-
-def blocking(method: Callable[P, Coroutine[Any, Any, T]]) -> Callable[P, T]:
-    """The blocking form of a method over `BlockingIO`."""
-
-    def call(*args: P.args, **kwargs: P.kwargs) -> T:
-        return run_blocking(method(*args, **kwargs))
-
-    call.__doc__ = method.__doc__
-    return call

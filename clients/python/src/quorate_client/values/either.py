@@ -6,11 +6,9 @@ accepted wherever a value is, so plain code needs no cast.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Generator
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, cast
+from collections.abc import Coroutine, Generator
+from typing import TYPE_CHECKING, Any, TypeVar
 
-P = ParamSpec("P")
-T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 
 if TYPE_CHECKING:
@@ -20,8 +18,3 @@ if TYPE_CHECKING:
 
 else:
     Either = Coroutine[Any, Any, T_co]
-
-
-def may_block(method: Callable[P, Coroutine[Any, Any, T]]) -> Callable[P, Either[T]]:
-    """Gives this type to an `async def` method that `also_blocking` makes usable in plain code."""
-    return cast("Callable[P, Either[T]]", method)

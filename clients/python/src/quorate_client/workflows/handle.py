@@ -6,7 +6,7 @@ from typing import Any, Generic, TypeVar, cast
 
 from ..durable.call_options import NO_OPTIONS
 from ..durable.errors import WorkflowCancelledError, WorkflowFailedError
-from ..durable.kinds import after_commit, at_once, either, path_of
+from ..durable.kinds import after_commit, at_once, either, either_write, path_of
 from ..durable.large import read_journal, unpacked
 from ..durable.receivers import Inbox
 from ..durable.replies import reply_to
@@ -127,7 +127,7 @@ class Handle(Generic[R]):
         async def write(caller: Caller) -> None:
             await caller.write(object, method, self._path + action, body)
 
-        return either(self._app, write)
+        return either_write(self._app, write)
 
     async def _result(self, caller: Caller, timeout: float | None) -> R:
         info: WorkflowInfo = await last_state(caller, self._path, f"{self.kind}/{self.key}", timeout, queue=self.kind)
