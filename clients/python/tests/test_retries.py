@@ -144,7 +144,7 @@ def test_two_requests_that_fail_together_go_to_the_same_next_node():
     assert nodes.current == following != failed
 
 
-@pytest.mark.parametrize("urls", [[], ["127.0.0.1:8080"], ["http://a", "ftp://b"]])
+@pytest.mark.parametrize("urls", [[], ["http://a", "ftp://b"]])
 def test_nodes_need_an_address(urls):
     with pytest.raises(ValueError, match=r"http://127\.0\.0\.1:8080"):
         Nodes(urls)

@@ -23,6 +23,7 @@ from typing import NamedTuple, TypeVar, cast
 
 import httpx
 
+from .dialing import Address, Dialer
 from .long_poll import LongPoll
 from .tls import Tls
 from .wire import Answer, Reading, read_response
@@ -38,6 +39,9 @@ IDLE_SECONDS = 20.0
 _RECEIVE_BYTES = 64 * 1024
 _PORTS = {"http": 80, "https": 443}
 
+_UNAVAILABLE = frozenset({502, 503, 504})
+"""After such a status, the next request goes to another address of the name."""
+
 
 class Origin(NamedTuple):
     host: str
@@ -50,6 +54,8 @@ class Origin(NamedTuple):
 
 class _Connection(NamedTuple):
     socket: socket.socket
+    address: Address | None
+    """`None` if the name has no other address."""
     tls: Tls | None
 
     def conversation(self, request: bytes) -> tuple[bytes, Reading]:
@@ -92,6 +98,7 @@ class Connections:
         self._verify = verify
         self._context: ssl.SSLContext | None = None
         self._idle: _Idle = collections.defaultdict(collections.deque)
+        self._dialer = Dialer()
         self._process = os.getpid()
         # In a reference cycle, a socket can be finalized before `__del__` of its owner, and then warns that it is open.
         weakref.finalize(self, _close_all, self._idle)
@@ -109,10 +116,10 @@ class Connections:
         try:
             if connection is None:
                 with _connecting():
-                    tls = self._tls_for(origin)
-                    connection = _Connection(_connect(origin, exchange.connect_timeout), tls)
+                    tls, timeout = self._tls_for(origin), exchange.connect_timeout
+                    connection = _Connection(*self._dialer.connect(origin.host, origin.port, timeout), tls)
                     while tls and (flight := tls.next_flight()) is not None:
-                        _converse(connection.socket, flight, tls.read_flight(), exchange.connect_timeout)
+                        _converse(connection.socket, flight, tls.read_flight(), timeout)
             answer = _converse(connection.socket, *connection.conversation(exchange.request), exchange.timeout)
             finished, connection = connection, None
             return self._finish(origin, finished, *answer)
@@ -120,7 +127,7 @@ class Connections:
             raise httpx.NetworkError(str(error)) from error
         finally:
             if connection is not None:
-                connection.socket.close()
+                self._abandon(connection)
 
     async def send_async(self, exchange: Exchange) -> Answer:
         """Raises the exceptions of httpx."""
@@ -129,7 +136,7 @@ class Connections:
             if connection is None:
                 with _connecting():
                     tls, timeout = self._tls_for(origin), exchange.connect_timeout
-                    connection = _Connection(await asyncio.wait_for(_connect_async(origin), timeout), tls)
+                    connection = _Connection(*await self._dialer.connect_async(origin.host, origin.port, timeout), tls)
                     while tls and (flight := tls.next_flight()) is not None:
                         await _converse_async(connection.socket, flight, tls.read_flight(), timeout)
             request, reading = connection.conversation(exchange.request)
@@ -138,11 +145,20 @@ class Connections:
                 answer, stays_open = await _converse_async(connection.socket, request, reading, exchange.timeout)
             finished, connection = connection, None
             return self._finish(origin, finished, answer, stays_open and not (poll and poll.is_ended))
+        except asyncio.CancelledError:
+            # The address has not failed.
+            connection = connection._replace(address=None) if connection else None
+            raise
         except (OSError, asyncio.TimeoutError) as error:
             raise httpx.NetworkError(str(error) or "timed out") from error
         finally:
             if connection is not None:
-                connection.socket.close()
+                self._abandon(connection)
+
+    def _abandon(self, connection: _Connection) -> None:
+        """Closes a connection that has got no useful answer. The next request prefers another address."""
+        self._dialer.failed(connection.address)
+        connection.socket.close()
 
     def _tls_for(self, origin: Origin) -> Tls | None:
         if not origin.has_tls:
@@ -164,13 +180,17 @@ class Connections:
                 connection, since = self._idle[origin].pop()
             except IndexError:
                 return None
-            if time.monotonic() - since < IDLE_SECONDS and _is_open(connection.socket):
+            is_stale = time.monotonic() - since >= IDLE_SECONDS
+            has_failed = self._dialer.has_failed_since(connection.address, since)
+            if not is_stale and not has_failed and _is_open(connection.socket):
                 return connection
             connection.socket.close()
 
     def _finish(self, origin: Origin, connection: _Connection, response: Answer, stays_open: bool) -> Answer:
         idle = self._idle[origin]
-        if stays_open and len(idle) < IDLE_MAX:
+        if connection.address is not None and response.status_code in _UNAVAILABLE:
+            self._abandon(connection)
+        elif stays_open and len(idle) < IDLE_MAX:
             idle.append((connection, time.monotonic()))
         else:
             connection.socket.close()
@@ -200,37 +220,6 @@ def _connecting() -> Iterator[None]:
         yield
     except (OSError, asyncio.TimeoutError) as error:
         raise httpx.ConnectError(str(error) or "timed out") from error
-
-
-def _connect(origin: Origin, timeout: float) -> socket.socket:
-    with contextlib.ExitStack() as unused:
-        connection = unused.enter_context(socket.create_connection((origin.host, origin.port), timeout))
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        connection.setblocking(False)
-        unused.pop_all()
-        return connection
-
-
-async def _connect_async(origin: Origin) -> socket.socket:
-    loop = asyncio.get_running_loop()
-    try:
-        found = socket.getaddrinfo(origin.host, origin.port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
-    except socket.gaierror:
-        found = await loop.getaddrinfo(origin.host, origin.port, type=socket.SOCK_STREAM)
-    failure = OSError(f"{origin.host} has no address")
-    for family, kind, protocol, _, address in found:
-        with contextlib.ExitStack() as unused:
-            try:
-                connection = unused.enter_context(socket.socket(family, kind, protocol))
-                connection.setblocking(False)
-                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                await loop.sock_connect(connection, address)
-            except OSError as error:
-                failure = error
-                continue
-            unused.pop_all()
-            return connection
-    raise failure
 
 
 def _send_some(connection: socket.socket, unsent: bytes) -> bytes:

@@ -30,7 +30,7 @@ from .direct import Connections, Exchange, origin_of
 from .long_poll import LongPoll
 from .outcome import Write
 from .overload import OVERLOAD_SECONDS, RetryBudget, overload_seconds
-from .retries import RETRIED, Nodes, Retries
+from .retries import Nodes, Retries
 from .wire import Answer, as_response, request_bytes
 
 T = TypeVar("T")
@@ -326,16 +326,19 @@ class Caller:
                         return response
                     error = ApiError.of(as_response(response))
                     was_sent = True
+                except httpx.ProxyError as failure:
+                    error = NodesUnreachableError(f"the proxy refuses to connect to {node}: {failure}")
+                    was_sent = False
                 except (httpx.TimeoutException, httpx.NetworkError, httpx.RemoteProtocolError) as failure:
                     error = NodesUnreachableError(f"{node} did not answer: {str(failure) or type(failure).__name__}")
                     was_sent = not isinstance(failure, httpx.ConnectError | httpx.ConnectTimeout)
                 if was_sent and method != "GET":
                     write.failed(error)
-                if (isinstance(error, ApiError) and error.status not in RETRIED) or (poll and poll.is_ended):
-                    raise error
                 if retries is None:
                     seconds = OVERLOAD_SECONDS if holds_lease else overload_seconds(has_timeout=timeout is not None)
                     retries = Retries(deadline=deadline, nodes=len(self.nodes.urls), overload_deadline=began + seconds)
+                if retries.is_final(error, node) or (poll and poll.is_ended):
+                    raise error
                 is_refused = isinstance(error, ApiError) and error.status == 429
                 if is_refused:
                     self.nodes.pass_over(node)

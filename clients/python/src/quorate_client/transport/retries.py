@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import random
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from ..errors import ApiError, NodesUnreachableError
+from .settings import urls_of
 
 RETRIED = frozenset({429, 502, 503, 504, 507})
 """Statuses after which the same request may succeed later. 504 is one of them, as every write can be repeated."""
 
-OF_ONE_NODE = frozenset({"shutting-down", "not-ready", "too-many-connections", "body-memory-full", "http-502"})
+OF_ONE_NODE = frozenset({"shutting-down", "not-ready", "too-many-connections", "body-memory-full"})
 """Codes that say something about the node that answered, and nothing about the others."""
 
 PAUSE_MIN = 0.05
@@ -44,14 +45,11 @@ class Nodes:
     """
 
     def __init__(self, urls: Sequence[str]) -> None:
-        if not urls:
+        self.urls = tuple(dict.fromkeys(urls_of(urls)))
+        if not self.urls:
             raise ValueError("name at least one node, for example http://127.0.0.1:8080")
-        for url in urls:
-            if not url.startswith(("http://", "https://")):
-                raise ValueError(f"`{url}` is no address of a node; write one such as http://127.0.0.1:8080")
-        self.urls = tuple(url.rstrip("/") for url in urls)
         # Clients that start together spread over the nodes.
-        self._current = random.randrange(len(urls))
+        self._current = random.randrange(len(self.urls))
         self._searches: dict[str, _Search] = {}
         self._avoided_until: dict[str, float] = {}
 
@@ -96,13 +94,23 @@ class Retries:
     overload_deadline: float = 0.0
     """Replaces an earlier `deadline` while the error is `overloaded`."""
     refusals: int = 0
+    refused_by_proxy: set[str] = field(default_factory=set)
+
+    def is_final(self, error: ApiError | NodesUnreachableError, node: str) -> bool:
+        """True if the request must not be sent again. A proxy's error is final when every node has got one."""
+        if isinstance(error, NodesUnreachableError) or error.status in RETRIED:
+            return False
+        if not _is_of_proxy(error):
+            return True
+        self.refused_by_proxy.add(node)
+        return len(self.refused_by_proxy) >= self.nodes
 
     def pause(self, error: ApiError | NodesUnreachableError, now: float) -> float | None:
         """Seconds until the next attempt, or `None` if there is no time left for one."""
         if isinstance(error, ApiError) and error.status == 429:
             return self._pause_after_refusal(error, now)
         self.failures += 1
-        is_of_one_node = isinstance(error, NodesUnreachableError) or error.code in OF_ONE_NODE
+        is_of_one_node = isinstance(error, NodesUnreachableError) or error.code in OF_ONE_NODE or _is_of_proxy(error)
         if is_of_one_node and self.failures % self.nodes:
             pause = 0.0
         else:
@@ -123,3 +131,8 @@ class Retries:
             # Other errors keep their own time for retries.
             self.deadline = min(self.deadline + pause, deadline)
         return pause
+
+
+def _is_of_proxy(error: ApiError) -> bool:
+    """Each error of a node has a code. Proxies report a node that they cannot reach with 403, 404 or 500, too."""
+    return "code" not in error.problem
