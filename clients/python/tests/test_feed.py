@@ -10,7 +10,7 @@ import pytest
 from conftest import wait_until
 from quorate_client import ConflictError, CursorGoneError, InvalidRequestError, NotFoundError, Quorate
 from quorate_client.api.feed import Change, Feed, FeedInfo
-from quorate_client.consumer import COLLECTION
+from quorate_client.consumer_cursors import COLLECTION, RESET
 from quorate_client.testing.node import node_in_memory
 from quorate_client.worker import Worker
 
@@ -82,7 +82,7 @@ def test_a_number_with_too_many_digits_for_int_does_not_halt_a_reader():
     assert [change["state"] for page in pages for change in page["data"]] == [[1, 10**5000]]
 
 
-async def test_a_consumer_gets_a_page_again_after_an_exception_and_a_snapshot_after_a_reset(alone):
+async def test_a_consumer_gets_a_page_again_after_an_exception_and_the_next_worker_goes_on(alone):
     await alone.documents.put("notes", "old", 1)
     await alone.feed.configure(["document"])
     failed, seen = [], []
@@ -110,11 +110,66 @@ async def test_a_consumer_gets_a_page_again_after_an_exception_and_a_snapshot_af
     assert seen.count(("notes:old", 1)) == 1
     assert not [name for name, _ in seen if name.startswith(COLLECTION)]
 
-    await alone.feed.configure([])
-    await alone.documents.put("notes", "unpublished", 4)
+
+async def miss_a_deletion(app: Quorate, name: str) -> None:
+    await app.feed.configure([])
+    await app.documents.delete("notes", name)
+    await app.feed.configure(["document"])
+
+
+async def test_a_consumer_that_has_missed_changes_stops_until_it_has_on_reset(alone, caplog):
     await alone.feed.configure(["document"])
+    notes, index, resets = await put_notes(alone), set(), []
+
+    def add(changes):
+        index.update(change["id"] for change in changes)
+
+    async def clear():
+        resets.append(len(index))
+        if len(resets) == 1:
+            raise RuntimeError("the index is down")
+        index.clear()
+
+    alone.consumer("search")(add)
     async with working(alone):
-        await until(lambda: ("notes:unpublished", 4) in seen, "the consumer has loaded everything again")
+        await until(lambda: index == notes, "the snapshot has come")
+    await miss_a_deletion(alone, "7")
+    await alone.documents.put("notes", "new", 1)
+    async with working(alone):
+        await until(lambda: "`search` has stopped in part" in caplog.text, "the consumer has failed")
+    assert index == notes
+
+    alone.consumer("search", on_reset=clear)(add)
+    async with working(alone), working(alone):
+        await until(lambda: index == notes - {"notes:7"} | {"notes:new"}, "the consumer has started over")
+    assert resets == [len(notes)] * 2
+
+
+async def test_on_reset_waits_for_the_page_that_is_in_progress(alone):
+    parts = len((await alone.feed.configure(["document"]))["parts"])
+    notes, index = await put_notes(alone), set()
+    has_page, may_end = asyncio.Event(), asyncio.Event()
+
+    @alone.consumer("search", on_reset=index.clear)
+    async def add(changes):
+        if any(change["id"] == "notes:7" for change in changes):
+            has_page.set()
+            await may_end.wait()
+        index.update(change["id"] for change in changes)
+
+    def has_stopped():
+        cursors = [alone.sync.documents.get(COLLECTION, f"search@{part}") for part in range(parts)]
+        return cursors == [{"cursor": RESET}] * parts
+
+    async with working(alone, concurrency=4):
+        try:
+            await until(has_page.is_set, "a part has the page with the document")
+            await until(lambda: index, "another part is loaded")
+            await miss_a_deletion(alone, "7")
+            await until(has_stopped, "all parts wait for the reset")
+        finally:
+            may_end.set()
+        await until(lambda: index == notes - {"notes:7"}, "the consumer has started over")
 
 
 async def test_a_consumer_warns_once_that_the_feed_is_off_and_begins_when_it_is_on(alone, caplog, monkeypatch):

@@ -5,25 +5,33 @@ each worker: watches each part ──a change──▶ task with the part's `uni
 ```
 
 A part has at most one task, whose lease selects the reader. The task ends when it has caught up, so a consumer without
-changes takes no place in a worker. The cursors are documents, written on the condition of their version.
+changes takes no place in a worker.
 
 A move to more shards spreads each part over several. The old part's task stores their cursors, so none overtakes it.
+
+A snapshot does not show deletions. So a consumer that has missed changes stops, or starts over if it has `on_reset`:
+
+```text
+a cursor becomes RESET ──▶ all cursors become RESET ──▶ the parts' tasks end ──▶ on_reset ──▶ all become "snapshot"
+```
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import inspect
 import logging
 import math
 import time
-from collections.abc import Callable, Sequence
-from typing import Any, Literal, Protocol, TypeVar, cast
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, Literal, Protocol, TypeVar
 
 from .api.feed import WAIT, Change, CursorGoneError, Feed, FeedPage, Include, names
 from .api.resources import Documents
-from .errors import NotFoundError, QuorateError, TaskError, VersionMismatchError
+from .consumer_cursors import COLLECTION, RESET, Cursor, count_parts, first_parts_of
+from .errors import QuorateError, TaskError, VersionMismatchError
 from .tasks.result import AsyncResult
 from .tasks.task import Task
 from .transport.client import Client
@@ -36,11 +44,11 @@ log = logging.getLogger("quorate.worker")
 Handler = TypeVar("Handler", bound=Callable[[list[Change]], Any])
 Start = Literal["snapshot", "oldest", "now"]
 
-COLLECTION = "quorate.consumers"
-"""Holds the cursors. Consumers do not get its changes, because each would cause the next one."""
+Job = int | list[int] | None
+"""The argument of a task: the number of a part, or else the `versions` of a reset."""
 
 DECLARATIONS = "quorate.declarations"
-"""Holds what workers remember about the declarations of tasks. Consumers do not get its changes either."""
+"""Holds what workers remember about the declarations of tasks. Consumers do not get its changes."""
 
 TURN_SECONDS = 5.0
 """A task starts no page after this time, so that a backlog lets other tasks run and the worker stop."""
@@ -58,6 +66,11 @@ RETRY_SECONDS = 1.0
 
 WARNING_SECONDS = 10.0
 """A consumer that waits says so this often, not once for each part and retry."""
+
+STOPPED = (
+    "it may have missed deletions, and a snapshot does not show those. "
+    "Give it an on_reset= function that deletes its copy of the data"
+)
 
 
 class ConsumerApp(Client, Protocol):
@@ -84,6 +97,7 @@ class Consumer:
         limit: int,
         queue: str | None,
         timeout: Span | None,
+        on_reset: Callable[[], Any] | None,
     ) -> None:
         if not name or resource_name(name) != name:
             raise ValueError(f"`{name}` is no name of a consumer; use up to 64 letters, digits, `_`, `.` and `-`")
@@ -91,6 +105,8 @@ class Consumer:
             raise ValueError(f'start is "snapshot", "oldest" or "now", not {start!r}')
         if not 1 <= limit <= 1000:
             raise ValueError(f"limit is 1 to 1000 changes, not {limit}")
+        if on_reset is not None and not callable(on_reset):
+            raise TypeError(f"on_reset is a function without arguments, not {on_reset!r}")
         self.app: Any = app
         """The whole `Quorate` object."""
         self.name = name
@@ -100,24 +116,30 @@ class Consumer:
         self.start = start
         self.include = include
         self.limit = limit
+        self.on_reset = on_reset
         self._warned_at = -math.inf
         self._is_async = any(map(inspect.iscoroutinefunction, (function, type(function).__call__)))
 
-        async def in_loop(part: int) -> None:
-            await self._catch_up(app.caller, part)
+        async def in_loop(job: Job) -> list[int] | None:
+            return await self._work(app.caller, job)
 
-        def in_thread(part: int) -> None:
-            run_blocking(self._catch_up(app.sync.caller, part))
+        def in_thread(job: Job) -> list[int] | None:
+            return run_blocking(self._work(app.sync.caller, job))
 
-        declare = app.task(
-            name=f"consumer.{name}",
+        declare = functools.partial(
+            app.task,
             queue=queue or resource_name(f"consumer.{name}"),
             timeout=timeout,
             retries=20,
             backoff_min=0.2,
             backoff_max=30,
         )
-        self.task: Task[[int], Any, Any] = declare(in_loop if self._is_async else in_thread)
+        # Both tasks have one function, so the worker gives `on_reset` the memory and the event loop of `function`.
+        work = in_loop if self._is_async else in_thread
+        self.task: Task[[Job], Any, Any] = declare(name=f"consumer.{name}")(work)
+        self._reset_task: Task[[Job], Any, Any] | None = None
+        if on_reset is not None:
+            self._reset_task = declare(name=f"consumer.{name}:reset")(work)
 
     @staticmethod
     def source_of(function: Callable[..., Any]) -> str:
@@ -126,15 +148,28 @@ class Consumer:
 
     async def _has_missed_changes(self, caller: Caller, cursor: str) -> bool:
         """True if the feed has got other parts before the first page. The word `oldest` gets no 410 after that."""
-        return cursor == "oldest" and await _first_parts(caller, self.name) not in (None, await _parts(caller))
+        return cursor == "oldest" and await first_parts_of(caller, self.name) not in (None, await count_parts(caller))
 
     # In the task
 
+    async def _work(self, caller: Caller, job: Job) -> list[int] | None:
+        if not isinstance(job, int):
+            return await self._advance_reset(caller, job)
+        await self._catch_up(caller, job)
+        return None
+
+    async def _complete(self, outcome: object) -> None:
+        """Takes the result of a call. A lambda or a decorator may return the coroutine of an `async def` function."""
+        if self._is_async and inspect.isawaitable(outcome):
+            await outcome
+        elif inspect.iscoroutine(outcome):
+            asyncio.run(outcome)
+
     async def _catch_up(self, caller: Caller, part: int) -> None:
-        feed, cursor = Feed(caller), _Cursor(caller, self, part)
+        feed, cursor = Feed(caller), Cursor(caller, self, part)
         await cursor.load()
         ends = time.monotonic() + TURN_SECONDS
-        while True:
+        while cursor.text != RESET:
             try:
                 page = await feed.page(part, cursor.text, types=self.types, include=self.include, limit=self.limit)
             except CursorGoneError as error:
@@ -147,12 +182,7 @@ class Consumer:
                     return
                 continue
             if changes := _visible(page):
-                outcome = self.function(changes)
-                if self._is_async:
-                    await outcome
-                elif inspect.iscoroutine(outcome):
-                    # A plain decorator around an `async def` function returns its coroutine.
-                    asyncio.run(outcome)
+                await self._complete(self.function(changes))
             if not await cursor.store(page["cursor"]) or not page["has_more"] or time.monotonic() > ends:
                 return
 
@@ -160,25 +190,45 @@ class Consumer:
         """Stores the cursors of the other parts that continue this one. Returns the cursor for this one."""
         successors = gone.successors
         if not successors:
-            log.warning("the consumer `%s` loads part %s again: %s", self.name, part, gone)
-            return "snapshot"
+            if self.on_reset is None:
+                raise RuntimeError(f"the consumer `{self.name}` has stopped in part {part}: {STOPPED}") from gone
+            log.warning("the consumer `%s` starts over, because part %s cannot go on: %s", self.name, part, gone)
+            return RESET
         for other, text in successors.items():
             if other != part:
                 # This changes nothing if an earlier attempt has stored it.
-                await _Cursor(caller, self, other).store(text)
+                await Cursor(caller, self, other).store(text)
         return successors[part]
+
+    async def _advance_reset(self, caller: Caller, versions: list[int] | None) -> list[int] | None:
+        """Without `versions`, it stops all parts, and returns the versions of their cursors. With them, it starts over.
+
+        Both happen in tasks with one `unique_key`, so no worker stops the parts while another one starts them.
+        """
+        cursors = [Cursor(caller, self, part) for part in range(await count_parts(caller))]
+        for cursor in cursors:
+            await cursor.find()
+        if versions is None and any(cursor.text == RESET for cursor in cursors):
+            for cursor in cursors:
+                await cursor.overwrite(RESET)
+            return [cursor.version for cursor in cursors]
+        if self.on_reset is not None and versions == [cursor.version for cursor in cursors]:
+            await self._complete(self.on_reset())
+            for cursor in cursors:
+                await cursor.store("snapshot")
+        return None
 
     # In the worker
 
     async def register(self) -> int:
         """Stores the cursors of a new consumer, and returns the number of parts. It is 0 if the feed cannot be read."""
         try:
-            parts = await _parts(self.app.caller)
+            parts = await count_parts(self.app.caller)
             with contextlib.suppress(VersionMismatchError):
                 await self.app.documents.put(COLLECTION, self.name, {"first_parts": parts}, if_version=0)
             # `_add_parts` stores the cursors of later parts.
-            for part in range(min(parts, await _first_parts(self.app.caller, self.name) or parts)):
-                await _Cursor(self.app.caller, self, part).load()
+            for part in range(min(parts, await first_parts_of(self.app.caller, self.name) or parts)):
+                await Cursor(self.app.caller, self, part).load()
         except QuorateError as error:
             self._warn(error)
             return 0
@@ -196,29 +246,55 @@ class Consumer:
                 if not watching:
                     await asyncio.sleep(RETRY_SECONDS)
                     continue
-                # A part's watcher ends only by a defect.
-                for ended in (await asyncio.wait(watching, timeout=PARTS_SECONDS))[0]:
-                    ended.result()
+                ended, _ = await asyncio.wait(watching, timeout=PARTS_SECONDS, return_when=asyncio.FIRST_COMPLETED)
+                if ended:
+                    ended.pop().result()
+                    await _cancel(watching)
+                    watching = []
+                    await self._reset()
         finally:
             await _cancel(watching)
+
+    async def _reset(self) -> None:
+        """If this is interrupted, a cursor still has `RESET`, so a worker begins again."""
+        try:
+            if self._reset_task is None:
+                raise ValueError(STOPPED)
+            task = self._reset_task.with_options(unique_key=f"{self.name}:reset")
+            if versions := await (await task.delay(None)).get():
+                # A page that is in progress could store a deleted entity after `on_reset`.
+                await self._wait_for_tasks(range(len(versions)))
+                await (await task.delay(versions)).get()
+        except (QuorateError, TimeoutError, ValueError) as error:
+            self._warn(error)
+            await asyncio.sleep(RETRY_SECONDS)
+
+    async def _wait_for_tasks(self, parts: Iterable[int]) -> None:
+        """Returns when the present tasks of these parts have ended."""
+        for task in [await self._send(part) for part in parts]:
+            with contextlib.suppress(TaskError):
+                await task.get()
 
     async def _has_parts(self, expected: int) -> bool:
         """False only if the feed is known to have another number of parts."""
         try:
-            return await _parts(self.app.caller) == expected
+            return await count_parts(self.app.caller) == expected
         except QuorateError as error:
             self._warn(error)
             return True
 
     async def _watch(self, part: int, parts: int, places: asyncio.Semaphore, adding: asyncio.Lock) -> None:
+        """Returns when the part waits for a reset."""
         wait = WAIT if parts <= WATCHING_MAX else 0.25
-        cursor = _Cursor(self.app.caller, self, part)
+        cursor = Cursor(self.app.caller, self, part)
         while True:
             try:
                 if not await cursor.find():
                     async with adding:
                         if not await cursor.find():
                             await self._add_parts(parts)
+                elif cursor.text == RESET:
+                    return
                 elif await self._has_work(cursor, places, wait):
                     await (await self._send(part)).get()
             except (QuorateError, TimeoutError, ValueError) as error:
@@ -235,15 +311,13 @@ class Consumer:
         Such a task may still be applying an old state of an entity that now belongs to a new part. That state must not
         arrive after the new part's changes. A part that gets no cursor from these tasks begins with a snapshot.
         """
-        cursors = [_Cursor(self.app.caller, self, part) for part in range(parts)]
+        cursors = [Cursor(self.app.caller, self, part) for part in range(parts)]
         known = [cursor for cursor in cursors if await cursor.find()]
         if len(known) == parts:
             return
         added = parts - len(known)
         log.warning("the consumer `%s` has %s new parts, which wait for its present tasks", self.name, added)
-        for task in [await self._send(cursor.part) for cursor in known]:
-            with contextlib.suppress(TaskError):
-                await task.get()
+        await self._wait_for_tasks(cursor.part for cursor in known)
         for cursor in known:
             # Its task has ended just before the move, or has failed. The caller tries again.
             if await cursor.find() and await self._has_successors(cursor):
@@ -251,7 +325,7 @@ class Consumer:
         for cursor in cursors:
             await cursor.load()
 
-    async def _has_successors(self, cursor: _Cursor) -> bool:
+    async def _has_successors(self, cursor: Cursor) -> bool:
         try:
             await self.app.feed.page(cursor.part, cursor.text, types=self.types, limit=1)
         except CursorGoneError as error:
@@ -263,8 +337,8 @@ class Consumer:
             self._warned_at = time.monotonic()
             log.warning("the consumer `%s` waits: %s", self.name, reason)
 
-    async def _has_work(self, cursor: _Cursor, places: asyncio.Semaphore, wait: float) -> bool:
-        """Waits for a change after the stored cursor. False if somebody else has moved the cursor."""
+    async def _has_work(self, cursor: Cursor, places: asyncio.Semaphore, wait: float) -> bool:
+        """Waits for a change after the stored cursor. False if the caller must read the cursor again."""
         ahead, stored_at = cursor.text, -math.inf if cursor.text in ("snapshot", "oldest") else time.monotonic()
         while True:
             try:
@@ -276,74 +350,13 @@ class Consumer:
                 return True
             ahead = page["cursor"]
             if time.monotonic() - stored_at > IDLE_STORE_SECONDS:
-                if not await cursor.store(ahead):
-                    return False
-                stored_at = time.monotonic()
-
-
-class _Cursor:
-    """The place of a consumer in one part."""
-
-    def __init__(self, caller: Caller, consumer: Consumer, part: int) -> None:
-        self._caller, self._consumer, self.part = caller, consumer, part
-        self._documents = Documents(caller)
-        self._id = f"{consumer.name}@{part}"
-        self._version = 0
-        self.text = ""
-
-    async def find(self) -> bool:
-        """Reads the stored cursor. False if there is none."""
-        try:
-            stored, self._version = await self._documents.get_with_version(COLLECTION, self._id)
-        except NotFoundError:
-            return False
-        self.text = cast("dict[str, str]", stored)["cursor"]
-        return True
-
-    async def load(self) -> None:
-        """Reads the stored cursor. If there is none, it stores the consumer's start."""
-        while not await self.find():
-            if await self.store(await self._start()):
-                return
-
-    async def store(self, text: str) -> bool:
-        """False if another reader has moved the cursor."""
-        if text != self.text:
-            try:
-                self._version = await self._documents.put(
-                    COLLECTION, self._id, {"cursor": text}, if_version=self._version
-                )
-            except VersionMismatchError:
+                await cursor.store(ahead)
                 return False
-            self.text = text
-        return True
-
-    async def _start(self) -> str:
-        consumer = self._consumer
-        first_parts = await _first_parts(self._caller, consumer.name)
-        # A move or a restore has added this part, and has put things there that the consumer may not have seen.
-        if first_parts is not None and self.part >= first_parts:
-            return "snapshot"
-        if consumer.start != "now":
-            return consumer.start
-        return (await Feed(self._caller).page(self.part, "now", types=consumer.types))["cursor"]
 
 
 def served_by(app: ConsumerApp, queues: Sequence[str]) -> list[Consumer]:
     """The consumers whose tasks are in these queues."""
     return [consumer for consumer in app.consumers.values() if consumer.task.queue in queues]
-
-
-async def _parts(caller: Caller) -> int:
-    return len((await Feed(caller).get())["parts"])
-
-
-async def _first_parts(caller: Caller, consumer: str) -> int | None:
-    """The number of parts that the feed had when the consumer was new."""
-    try:
-        return cast("dict[str, int]", await Documents(caller).get(COLLECTION, consumer))["first_parts"]
-    except NotFoundError:
-        return None
 
 
 def _visible(page: FeedPage) -> list[Change]:
