@@ -5,7 +5,10 @@ import contextlib
 import functools
 import logging
 import queue
+import runpy
 import sqlite3
+import subprocess
+import sys
 import threading
 
 import httpx
@@ -14,9 +17,9 @@ from flask import Flask, current_app
 from flask.globals import app_ctx
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
-from conftest import wait_until
+from conftest import HERE, STARTS, wait_until
 from quorate_client import Actor, Quorate
-from quorate_client.worker.placement import Placement, warn_about_sessions
+from quorate_client.worker.placement import Placement, SharedSessionError
 
 
 @pytest.fixture
@@ -99,8 +102,8 @@ async def test_steps_have_their_own_contexts_and_the_teardown_cannot_fail_them(q
     assert caplog.text.count("the teardown of Flask's app context failed") == 1
 
 
-def test_the_rule_finds_sessions_and_warns_where_it_cannot_protect_them(caplog):
-    app, counts, lock, jobs = Quorate(), {}, threading.Lock(), queue.Queue()
+def test_the_rule_finds_sessions_and_protects_each(caplog):
+    app, counts, lock = Quorate(), {}, threading.Lock()
     session, registry, lazy, web = Session(), scoped_session(sessionmaker()), None, None
     table = sqlite3.connect(":memory:", check_same_thread=False)
     autocommit = sqlite3.connect(":memory:", check_same_thread=False, isolation_level=None)
@@ -150,12 +153,12 @@ def test_the_rule_finds_sessions_and_warns_where_it_cannot_protect_them(caplog):
         web = httpx.Client()
 
     @app.task
-    def waits_for_a_queue():
-        session.add(jobs.get())
+    async def in_a_loop_with_memory():
+        counts["runs"] = session.commit()
 
-    @app.task
-    def waits_for_a_task():
-        table.execute(with_cursor.delay().wait())
+    @app.task(isolated=True)
+    def asks_for_isolation():
+        session.commit()
 
     @app.task
     async def in_a_loop():
@@ -178,40 +181,161 @@ def test_the_rule_finds_sessions_and_warns_where_it_cannot_protect_them(caplog):
         return {record.args[0] for record in caplog.records if words in record.message}
 
     with contextlib.closing(table), contextlib.closing(autocommit), caplog.at_level(logging.WARNING):
-        placement = Placement(app.functions, can_isolate=True)
-        in_turn = {name for name, task in app.functions.items() if isinstance(placement.turn_of(task), asyncio.Lock)}
-        assert placement.isolated == {"alone"}
-        assert placement.shared == set(app.functions) - {"alone", "in_a_loop", "per_thread_in_a_loop"}
+        placement = Placement(app, can_isolate=True)
+        isolated = {name for name, task in app.functions.items() if placement.is_isolated(task)}
+        assert isolated == {"alone", "in_a_loop", "per_thread_in_a_loop", "asks_for_isolation"}
+        assert placement.shared == set(app.functions) - isolated
+        in_turn = taking_turns(placement, app.functions)
         assert in_turn == warned("one at a time")
-        assert in_turn == {"beside_a_lock", "with_cursor", "opens_it_once", "from_cache", "sends_a_task"}
-        assert warned("each other's rows") == {
-            "waits_for_a_queue",
-            "waits_for_a_task",
-            "in_a_loop",
-            "per_thread_in_a_loop",
-        }
-        assert isinstance(Placement(app.functions, can_isolate=False).turn_of(alone), asyncio.Lock)
+        with_memory = {"beside_a_lock", "with_cursor", "opens_it_once", "from_cache", "sends_a_task"}
+        assert in_turn == with_memory | {"in_a_loop_with_memory"}
+        assert taking_turns(Placement(app, can_isolate=False, has_processes=False), app.functions) == in_turn | isolated
 
 
-def test_sessions_in_steps_and_actors_get_a_warning(caplog):
-    app, session = Quorate(), Session()
+def taking_turns(placement, declared):
+    return {name for name, code in declared.items() if isinstance(placement.turn_of(code), asyncio.Lock)}
+
+
+def test_the_rule_finds_sessions_in_steps_actors_and_consumers():
+    app, session, registry, counts = Quorate(), Session(), scoped_session(sessionmaker()), {}
 
     @app.task
     def save():
         session.commit()
 
+    @app.task
+    def count():
+        counts["runs"] = 1
+
+    async def in_a_loop():
+        registry.commit()
+
     @app.workflow
     async def as_step(ctx):
         await ctx.step(save)
+        await ctx.send(Cart.ref("a").method(Cart.add))
+
+    @app.workflow(lanes=2)
+    async def as_undo(ctx):
+        ctx.on_failure(save)
 
     @app.workflow
     async def as_child(ctx):
         await ctx.call(save)
 
+    @app.workflow
+    async def per_thread(ctx):
+        await ctx.step(lambda: registry.commit())
+
+    @app.workflow
+    async def per_thread_in_a_loop(ctx):
+        await ctx.step(in_a_loop)
+
+    @app.workflow
+    async def with_memory(ctx):
+        await ctx.step(lambda: session.add(counts["runs"]))
+
     @app.actor
+    class Cart(Actor[int]):
+        db = session
+
+        def add(self):
+            self.state = self.db.commit()
+
+    @app.consumer("rows")
+    async def copy(changes):
+        session.commit()
+        count.delay()
+
+    placement = Placement(app, can_isolate=True)
+    isolated = {lane for lane, kind in app.kinds.items() if placement.is_isolated(kind)}
+    assert isolated == {"as_step", "as_undo.0", "as_undo.1", "per_thread_in_a_loop", "Cart"}
+    assert taking_turns(placement, app.kinds) == {"with_memory"}
+    assert placement.is_isolated(app.consumers["rows"].task)
+    assert taking_turns(Placement(app, can_isolate=False), app.kinds) == isolated | {"with_memory"}
+
+
+def test_code_that_would_wait_while_it_has_the_turn_is_refused():
+    session, jobs = Session(), queue.Queue()
+
+    def app_with(function, **options):
+        app = Quorate()
+        app.task(**options)(function)
+        app.actor(Cart)
+        return app
+
     class Cart(Actor[None]):
         def add(self):
             session.commit()
 
-    warn_about_sessions(app.kinds)
-    assert [record.args for record in caplog.records] == [("as_step", "session"), ("Cart.add", "session")]
+    def waits_for_a_queue():
+        session.add(jobs.get())
+
+    def waits_for_a_task(task):
+        session.add(task.delay().wait())
+
+    def calls_an_actor():
+        session.add(Cart.ref("a").call(Cart.add))
+
+    for function in (waits_for_a_queue, waits_for_a_task, calls_an_actor):
+        with pytest.raises(SharedSessionError, match=f"`{function.__name__}` shares the database session `session`"):
+            Placement(app_with(function), can_isolate=function is waits_for_a_queue)
+        assert function.__name__ in Placement(app_with(function, isolated=False), can_isolate=False).shared
+
+
+def test_a_worker_that_cannot_protect_a_session_exits_with_2():
+    command = [sys.executable, *STARTS["forked"], "waiting_with_session:app"]
+    ended = subprocess.run(command, cwd=HERE, capture_output=True, text=True, timeout=60, check=False)
+    assert ended.returncode == 2
+    assert "error: `store_next` shares the database session `session`" in ended.stderr
+
+
+@pytest.mark.parametrize(("isolated_max", "at_once"), [(4, 4), (0, 1)])
+async def test_async_tasks_steps_and_actors_commit_only_their_own_rows(
+    lab, start_worker, monkeypatch, isolated_max, at_once
+):
+    monkeypatch.setenv("BILLING", lab.queue)
+    monkeypatch.setenv("WORK_FOLDER", str(lab.folder))
+    monkeypatch.setenv("QUORATE_URL", ",".join(lab.app.nodes))
+    billing = runpy.run_path(str(HERE / "billing.py"))
+    till = billing["Till"]
+    start_worker(f"--max-isolated={isolated_max}", module="billing")
+    run = await billing["bills"].start(["a", "b"])
+    tasks = [await billing["bill"].delay(row) for row in "cd"]
+    ended = asyncio.gather(run.get(timeout=60), *[task.get(timeout=60) for task in tasks])
+    called = asyncio.ensure_future(till.ref("one", timeout=60).call(till.bill, "e"))
+    assert len(set(await asyncio.to_thread(lab.started, "begun", at_once))) == at_once
+    lab.open("gate")
+    assert [*await ended, await called] == [[["a"], ["b"]], ["c"], ["d"], ["e"]]
+    await billing["app"].close()
+
+
+async def test_only_the_steps_with_the_session_take_turns_and_a_late_thread_keeps_its_turn(quorate_test):
+    app, session = Quorate("http://127.0.0.1:1"), Session()
+
+    def hangs():
+        try:
+            wait_until(lambda: False, "the step is interrupted")
+        finally:
+            # The timeout has passed. A step that got the turn now would find no row.
+            with contextlib.suppress(AssertionError):
+                wait_until(lambda: "next" in session.info, "the next step has started", timeout=0.2)
+            session.info["row"] = "late"
+
+    def reads():
+        session.info["next"] = True
+        return session.info.get("row")
+
+    async def waits():
+        await asyncio.to_thread(wait_until, lambda: "next" in peek(), "the steps with the session have run")
+
+    peek = session.info.keys
+
+    @app.workflow
+    async def flow(ctx):
+        steps = ctx.step(waits), ctx.options(timeout=0.2, retries=0).step(hangs), ctx.step(reads)
+        waited, _, row = await asyncio.gather(*steps, return_exceptions=True)
+        return [waited is None, row]
+
+    async with quorate_test(app):
+        assert await (await flow.start()).get(timeout=60) == [True, "late"]

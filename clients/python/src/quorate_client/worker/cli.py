@@ -7,6 +7,7 @@ import asyncio
 import functools
 import logging
 import signal
+import sys
 from collections.abc import Callable
 from typing import NoReturn
 
@@ -15,6 +16,7 @@ from ..values.spans import seconds
 from . import interpreter, logs
 from .launch import Launcher
 from .loading import load
+from .placement import SharedSessionError
 from .pool import BLOCKED_MIN, ISOLATED_MAX, Limits, Pool, SecondImportError
 from .worker import Worker
 
@@ -108,6 +110,9 @@ def supervise(options: argparse.Namespace) -> NoReturn:
                 "a second process cannot import the app, so all tasks run in this one, and a crash ends them all"
             )
             asyncio.run(run(new_worker()))
+    except SharedSessionError as error:
+        print(f"error: {error}", file=sys.stderr)
+        raise SystemExit(2) from error
     except (QuorateError, ValueError) as error:
         raise SystemExit(f"error: {error}") from error
     interpreter.run_exit_handlers()

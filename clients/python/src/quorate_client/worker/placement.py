@@ -1,8 +1,8 @@
-"""The rule for the process of a function.
+"""The rule for the process of a function, a workflow or an actor.
 
 A function that uses memory which tasks share runs in a shared process, and any other plain function in an isolated one.
-A database session that lives outside of the function is never given to two threads at once: the function stays isolated
-unless the sharing is certain, and then its tasks take turns. The worker warns wherever it has to guess.
+A database session that lives outside of the code is never given to two attempts at once. Such code is isolated. If it
+also needs shared memory, or if the worker has no isolated processes, its attempts take turns.
 """
 
 from __future__ import annotations
@@ -10,85 +10,98 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Mapping
 from contextlib import AbstractAsyncContextManager
 from typing import Any
 
-from ..actors.actor_class import ActorDef
+from ..app import Quorate
 from ..durable.kinds import Kind
 from ..tasks.task import Task
-from ..workflows.definition import WorkflowDef
-from .sharing import Needs, needs_of
+from .sharing import Needs, needs_of, needs_of_kinds
 
 log = logging.getLogger("quorate.worker")
 
 
+class SharedSessionError(ValueError):
+    """Code with a database session can neither be isolated nor take turns."""
+
+
 class Placement:
-    def __init__(self, functions: Mapping[str, Task[..., Any, Any]], *, can_isolate: bool) -> None:
-        """Without `can_isolate`, all plain functions run in threads."""
-        self.shared = {name for name, function in functions.items() if function.isolated is False}
+    def __init__(self, app: Quorate, *, can_isolate: bool, has_processes: bool = True) -> None:
+        """Without `can_isolate`, only `isolated=True` gets a process. Without `has_processes`, nothing does.
+
+        Raises `SharedSessionError`.
+        """
+        self.shared = {name for name, function in app.functions.items() if function.isolated is False}
         """The functions that need the memory of other tasks."""
-        self.isolated = {name for name, function in functions.items() if function.isolated is True}
-        """The functions that wait for an isolated process, if there are too few."""
-        self._taking_turns: set[str] = set()
+        self._isolated: set[str | Kind] = set()
+        self._taking_turns: dict[str | Kind, Needs] = {}
         self._turn = asyncio.Lock()
-        for name, needs in needs_of(functions).items():
-            function = functions[name]
-            if function.isolated is not None:
+        for name, needs in needs_of(app.functions).items():
+            function = app.functions[name]
+            if function.isolated is False:
                 continue
-            if can_isolate:
+            if function.isolated and has_processes:
+                self._isolated.add(name)
+            elif can_isolate:
                 self._choose_process(name, function, needs)
             elif needs.shared or needs.unknown:
                 self.shared.add(name)
-            if needs.session and name not in self.isolated:
-                self._protect_session(name, function, needs)
+            if needs.session and name not in self._isolated:
+                self._taking_turns[name] = needs
+        for kind, needs in needs_of_kinds(app.kinds.values(), app.functions.values()).items():
+            if needs.session and can_isolate and not needs.shared:
+                self._isolated.add(kind)
+                log.info("`%s` runs in isolated processes, because it uses the session `%s`", kind.name, needs.session)
+            elif needs.session:
+                self._taking_turns[kind] = needs
+        self._check_turns()
 
-    def turn_of(self, function: Task[..., Any, Any] | None) -> AbstractAsyncContextManager[None]:
-        """Surrounds an attempt."""
-        return self._turn if function is not None and function.name in self._taking_turns else contextlib.nullcontext()
+    def is_isolated(self, code: Task[..., Any, Any] | Kind | None) -> bool:
+        """True if it waits for an isolated process when there are too few."""
+        return _key(code) in self._isolated
+
+    def turn_of(self, code: Task[..., Any, Any] | Kind | None) -> AbstractAsyncContextManager[None]:
+        """Surrounds an attempt of a task, or a lease of a run."""
+        return self._turn if _key(code) in self._taking_turns else contextlib.nullcontext()
 
     def _choose_process(self, name: str, function: Task[..., Any, Any], needs: Needs) -> None:
         is_plain = not function.is_async
         # A thread cannot be killed.
         has_timeout = is_plain and function.timeout is not None
-        has_session = is_plain and needs.session is not None
         if needs.shared and not has_timeout:
             self.shared.add(name)
             text = "`%s` runs in a shared process, because it uses `%s`; isolated= overrides that"
             log.info(text, name, needs.shared)
-        elif needs.unknown and not has_timeout and not has_session:
+        elif needs.unknown and not has_timeout and not needs.session:
             self.shared.add(name)
             level = logging.WARNING if is_plain else logging.INFO
             text = "`%s` runs in a shared process, because it uses `%s`, which may not be made for that; set isolated="
             log.log(level, text, name, needs.unknown)
-        elif is_plain:
-            if has_session:
-                self.isolated.add(name)
+        elif is_plain or needs.session:
+            if needs.session:
+                self._isolated.add(name)
             if variable := needs.shared or needs.unknown or needs.copied:
                 level = logging.WARNING if needs.shared or needs.unknown else logging.INFO
                 text = "each process of `%s` has its own `%s`; with isolated=False they share it"
                 log.log(level, text, name, variable)
 
-    def _protect_session(self, name: str, function: Task[..., Any, Any], needs: Needs) -> None:
-        """Functions that may wait for each other cannot take turns."""
-        if function.is_async or needs.may_wait:
-            effect = "its tasks can commit and roll back each other's rows"
-        else:
-            self._taking_turns.add(name)
-            effect = "its tasks run one at a time"
-        text = "`%s` shares the database session `%s`, so %s. Open the session inside of the function, or set isolated="
-        log.warning(text, name, needs.session, effect)
+    def _check_turns(self) -> None:
+        """An attempt that has the turn would wait forever for another one that needs the turn."""
+        for key, needs in self._taking_turns.items():
+            is_kind = isinstance(key, Kind)
+            name = key.name if isinstance(key, Kind) else key
+            advice = "Open the session inside of each step or method"
+            if not is_kind:
+                advice = "Open the session inside of the function, or set isolated="
+            calls_actor = any(actor is not key and actor in self._taking_turns for actor in needs.actors)
+            if needs.may_wait or calls_actor:
+                raise SharedSessionError(
+                    f"`{name}` shares the database session `{needs.session}`, and may wait for other work, so it "
+                    f"cannot run one at a time. {advice}"
+                )
+            text = "`%s` shares the database session `%s`, so its %s one at a time. %s"
+            log.warning(text, name, needs.session, "runs execute" if is_kind else "tasks run", advice)
 
 
-def warn_about_sessions(kinds: Mapping[str, Kind]) -> None:
-    """Steps and the methods of actors always share a process, and cannot take turns."""
-    functions: dict[str, Task[..., Any, Any]] = {}
-    for kind in kinds.values():
-        if isinstance(kind, ActorDef):
-            functions |= {method.task.name: method.task for method in kind.methods.values()}
-        elif isinstance(kind, WorkflowDef):
-            functions[kind.name] = Task(kind.app, kind.function, kind.name, {})
-    for name, needs in needs_of(functions).items():
-        if needs.session:
-            text = "the runs of `%s` may share the database session `%s`; open it inside of each step or method"
-            log.warning(text, name, needs.session)
+def _key(code: Task[..., Any, Any] | Kind | None) -> str | Kind | None:
+    return code.name if isinstance(code, Task) else code

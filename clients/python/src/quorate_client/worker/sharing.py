@@ -17,10 +17,14 @@ import sysconfig
 import threading
 import types
 from collections import abc
-from collections.abc import Hashable, Iterator, Mapping
+from collections.abc import Hashable, Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
+from ..actors.actor import Actor
+from ..actors.actor_class import ActorDef
+from ..durable.kinds import Kind
 from ..tasks.task import Task
+from ..workflows.definition import WorkflowDef
 from .libraries import State, has_session, has_session_per_thread, names_in_cached, state_of
 
 _CONTAINERS = (abc.MutableMapping, abc.MutableSequence, abc.MutableSet)
@@ -70,6 +74,10 @@ class _Code(NamedTuple):
     """The names of the methods that it calls."""
     callees: list[tuple[Any, Any]]
     """Functions, each with its `self`."""
+    actors: set[Kind]
+    """The actors whose classes it names."""
+    coroutines: list[str]
+    """The names of its `async def` functions, including itself."""
 
 
 class Needs(NamedTuple):
@@ -85,6 +93,8 @@ class Needs(NamedTuple):
     """A database session or connection that no lock guards."""
     may_wait: bool
     """True if the function may wait for another task."""
+    actors: set[Kind]
+    """The actors for whose replies it may wait."""
 
 
 class Variables(NamedTuple):
@@ -107,11 +117,45 @@ def variables_of(tasks: Mapping[str, Task[..., Any, Any]]) -> Variables:
 
 
 def needs_of(tasks: Mapping[str, Task[..., Any, Any]]) -> dict[str, Needs]:
-    reader = _Reader({str(task.__module__).partition(".")[0] for task in tasks.values()})
+    reader = _Reader({str(task.__module__) for task in tasks.values()})
     codes = {name: list(reader.reachable_code(task.function)) for name, task in tasks.items()}
-    uses = (use for found in codes.values() for code in found for use in code.uses)
-    changed = {use.key for use in uses if use.kind is _Kind.CHANGE}
+    changed = _changed(codes.values())
     return {name: _needs(found, changed, is_async=tasks[name].is_async) for name, found in codes.items()}
+
+
+def needs_of_kinds(kinds: Iterable[Kind], tasks: Iterable[Task[..., Any, Any]] = ()) -> dict[Kind, Needs]:
+    """The needs of the steps of each workflow, and of the methods of each actor. `tasks` may change their variables."""
+    kinds = list(dict.fromkeys(kinds))
+    reader = _Reader({kind.module for kind in kinds})
+    codes = {kind: [code for one in _entries(kind) for code in reader.reachable_code(one)] for kind in kinds}
+    of_tasks = [list(reader.reachable_code(task.function)) for task in tasks if kinds]
+    changed = _changed([*codes.values(), *of_tasks])
+    needs = {}
+    for kind, found in codes.items():
+        if isinstance(kind, WorkflowDef) and found:
+            # The workflow's own function is no step, and only sends to actors.
+            found[0] = found[0]._replace(actors=set(), coroutines=found[0].coroutines[1:])
+        needs[kind] = _needs(found, changed, is_async=any(code.coroutines for code in found))
+    return needs
+
+
+def uses_session(step: types.FunctionType, module: str, *, is_async: bool) -> bool:
+    """`module` is that of the step's workflow."""
+    codes = list(_Reader({module}).reachable_code(step))
+    return _needs(codes, set(), is_async=is_async).session is not None
+
+
+def _entries(kind: Kind) -> list[Any]:
+    """The functions that the worker calls. An actor's class stands for its `self`."""
+    if isinstance(kind, ActorDef):
+        functions = [method.task.function for method in kind.methods.values()] + [kind.cls.initial, kind.cls.upgrade]
+        return [types.MethodType(function, kind.cls) for function in functions]
+    assert isinstance(kind, WorkflowDef)
+    return [kind.function]
+
+
+def _changed(codes: Iterable[list[_Code]]) -> set[Hashable]:
+    return {use.key for found in codes for code in found for use in code.uses if use.kind is _Kind.CHANGE}
 
 
 def _needs(codes: list[_Code], changed: set[Hashable], *, is_async: bool) -> Needs:
@@ -127,13 +171,15 @@ def _needs(codes: list[_Code], changed: set[Hashable], *, is_async: bool) -> Nee
         copied=first.get(_Kind.COPY),
         session=first.get(_Kind.SESSION) or lazy_session or thread_session,
         may_wait=_Kind.WAIT in first or bool(sends and methods & {"get", "wait", "ready", "status"}),
+        actors={actor for code in codes for actor in code.actors if "call" in methods},
     )
 
 
 class _Reader:
-    def __init__(self, packages: set[str]) -> None:
-        """`packages` count as the program's own even if they are installed among the libraries."""
-        self._packages = packages
+    def __init__(self, modules: set[str]) -> None:
+        """The packages of `modules` count as the program's own even if they are installed among the libraries."""
+        self._modules = modules
+        self._packages = {module.partition(".")[0] for module in modules}
         self._read: dict[tuple[int, int], _Code] = {}
 
     def reachable_code(self, function: Any) -> Iterator[_Code]:
@@ -164,9 +210,11 @@ class _Reader:
                 yield from self._functions_in(inspect.getattr_static(kind, name, None), value)
 
     def _code(self, function: types.FunctionType, owner: Any) -> _Code:
-        code, names = _Code([], set(), []), _variables(function, owner)
+        code, names = _Code([], set(), [], set(), []), _variables(function, owner)
         guarded: set[ast.AST] = set()
         for node in _nodes(function):
+            if isinstance(node, ast.AsyncFunctionDef):
+                code.coroutines.append(node.name)
             if isinstance(node, ast.With | ast.AsyncWith) and self._takes_lock(node, names):
                 guarded.update(ast.walk(node))
             if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and not _is_lookup(node):
@@ -177,6 +225,8 @@ class _Reader:
                 kinds = self._kinds_of(found.value, is_guarded=node in guarded)
                 code.uses.extend(_Use(id(found.value), text, kind) for kind in kinds)
                 code.callees.extend(self._functions_in(found.value, found.owner))
+                if found.value is not owner and (actor := _actor_of(found.value)):
+                    code.actors.add(actor)
             if (opened := _opened_session(node)) and (found := self._resolve(opened, names)):
                 code.uses.append(_Use(found.key, ast.unparse(opened), _Kind.LAZY_SESSION))
             changed = _changed_in_place(node)
@@ -185,6 +235,9 @@ class _Reader:
             called = self._resolve(_callee(node), names) if isinstance(node, ast.Call) else None
             if called and type(called.value) is Task:
                 code.callees.extend(self._functions_in(called.value.function, None))
+        if str(function.__globals__.get("__name__")).startswith("quorate_client."):
+            # The client's code around a consumer waits for no other task.
+            code.methods.clear()
         return code
 
     def _kinds_of(self, value: Any, *, is_guarded: bool) -> Iterator[_Kind]:
@@ -218,10 +271,17 @@ class _Reader:
         named = holder if issubclass(kind, type) else kind
         if issubclass(kind, threading.local) or not (kind is types.SimpleNamespace or self._is_own(named.__module__)):
             return None
-        return _Variable((id(holder), node.attr), inspect.getattr_static(holder, node.attr, _MISSING), holder)
+        value = inspect.getattr_static(holder, node.attr, _MISSING)
+        # Each message has its own instance of an actor, so only the attributes of the class outlive it.
+        if value is _MISSING and _actor_of(holder):
+            return None
+        return _Variable((id(holder), node.attr), value, holder)
 
     def _is_own(self, module: object) -> bool:
         package = str(module).partition(".")[0]
+        if package == "quorate_client":
+            # The task of a consumer leads to the program's function. The rest of the client is a library.
+            return module in self._modules
         return package not in sys.stdlib_module_names and (package in self._packages or not is_library(module))
 
 
@@ -230,6 +290,12 @@ def is_library(module: object) -> bool:
     file = getattr(sys.modules.get(str(module)), "__file__", None)
     is_client = str(module).partition(".")[0] == "quorate_client"
     return not file or file.startswith(_LIBRARIES) or "-packages" in file or is_client
+
+
+def _actor_of(value: Any) -> Kind | None:
+    """The definition, if the value is the class of an actor."""
+    is_actor = issubclass(type(value), type) and Actor in value.__mro__
+    return getattr(value, "_definition", None) if is_actor else None
 
 
 def _nodes(function: types.FunctionType) -> Iterator[ast.AST]:
@@ -273,8 +339,8 @@ def _changed_in_place(node: ast.AST) -> ast.AST | None:
 
 
 def _callee(call: ast.Call) -> ast.AST:
-    """The `f` of `f()` and of `ctx.step(f)`."""
-    return call.args[0] if call.args and getattr(call.func, "attr", None) == "step" else call.func
+    """The `f` of `f()`, `ctx.step(f)` and `ctx.on_failure(f)`."""
+    return call.args[0] if call.args and getattr(call.func, "attr", None) in ("step", "on_failure") else call.func
 
 
 def _is_lookup(call: ast.Call) -> bool:
