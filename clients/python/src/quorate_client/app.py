@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-import os
 import ssl
 import warnings
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
@@ -35,6 +34,7 @@ from .tasks.sender import Sender
 from .tasks.task import Signature, Task, encode_all, send_or_defer
 from .transport.http import AsyncIO, BlockingIO, Caller, run_blocking
 from .transport.retries import Nodes
+from .transport.settings import token_of, urls_of
 from .transport.trust import trust_for
 from .values.either import Either
 from .values.envelopes import BlockingCodec, ValueCodec
@@ -85,10 +85,8 @@ class Quorate(Resources[Awaits]):
         verify: ssl.SSLContext | bool = True,
         codec: ValueCodec | None = None,
     ) -> None:
-        if nodes is None:
-            nodes = os.environ.get("QUORATE_URL", "http://127.0.0.1:8080")
-        self.nodes = [node.strip() for node in nodes.split(",")] if isinstance(nodes, str) else list(nodes)
-        self.token = token or os.environ.get("QUORATE_TOKEN")
+        self.nodes = urls_of(nodes)
+        self.token = token_of(token)
         self._verify = trust_for(self.nodes, verify)
         self.caller = Caller(Nodes(self.nodes), AsyncIO(verify=self._verify), token=self.token, timeout=timeout)
         self.caller.codec = codec
@@ -259,12 +257,14 @@ class Quorate(Resources[Awaits]):
         limit: int = 100,
         queue: str | None = None,
         timeout: Span | None = None,
+        on_reset: Callable[[], Any] | None = None,
     ) -> Callable[[Handler], Handler]:
         """Has workers give each page of the feed to a function: `@app.consumer("search", types=["document"])`.
 
         The function gets a list of up to `limit` changes of one part. If it raises, it gets them again, and that part
         waits. `name` identifies the cursors; a new name begins at `start`. `timeout` limits the work on one part, which
-        starts pages for up to 5 s.
+        starts pages for up to 5 s. If changes are lost, as after a restore, the consumer stops, unless it has
+        `on_reset`. That function deletes the consumer's copy of the data, and a snapshot follows.
         """
 
         def declare(function: Handler) -> Handler:
@@ -280,6 +280,7 @@ class Quorate(Resources[Awaits]):
                 limit=limit,
                 queue=queue,
                 timeout=timeout,
+                on_reset=on_reset,
             )
             return function
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 import httpx
 
+from .transport.retry_after import retry_after
 from .values.spans import Span, time_left
 
 if TYPE_CHECKING:
@@ -53,9 +54,8 @@ class ApiError(QuorateError):
             problem = {"detail": response.text[:200]}
         if not isinstance(problem, dict):
             problem = {"detail": str(problem)[:200]}
-        pause = response.headers.get("retry-after", "")
         kind = cls.kinds.get(response.status_code, ApiError)
-        return kind(response.status_code, problem, float(pause) if pause.isdecimal() else 0.0)
+        return kind(response.status_code, problem, retry_after(response.headers))
 
 
 class InvalidRequestError(ApiError, statuses=(400, 413, 415, 422)):

@@ -27,7 +27,7 @@ from ..tasks.task import Task
 from .functions import Failed, HandedBack, Outcome
 from .launch import Launcher
 from .leased import Leased
-from .placement import Placement, warn_about_sessions
+from .placement import Placement
 from .process import EXIT_SECONDS, STOP_SECONDS, NotStarted, Process, Suspect
 from .runner import limits_concurrency
 
@@ -70,8 +70,7 @@ class Pool:
         self._processes: list[Process] = []
         self._crashing: set[str] = set()
         """The functions that were running in a shared process when it died."""
-        self._placement = Placement(app.functions, can_isolate=limits.isolated > 0)
-        warn_about_sessions(app.kinds)
+        self._placement = Placement(app, can_isolate=limits.isolated > 0)
         self._changed = asyncio.Event()
         self._checking: asyncio.Task[None] | None = None
 
@@ -88,11 +87,11 @@ class Pool:
 
     async def run(self, task: Leased, report: Callable[[Outcome], None]) -> None:
         function = None if task.is_run else find(self._app.functions, task.name)
-        async with self._placement.turn_of(function):
+        async with self._placement.turn_of(self._app.kinds[task.queue] if task.is_run else function):
             await self._run(task, function, report)
 
     async def _run(self, task: Leased, function: Task[..., Any, Any] | None, report: Callable[[Outcome], None]) -> None:
-        needs_isolation = function is not None and function.name in self._placement.isolated
+        needs_isolation = self._placement.is_isolated(self._app.kinds[task.queue] if task.is_run else function)
         shares = function is not None and function.name in self._placement.shared
         has_codec_thread = function is not None and not function.is_async and function.app.caller.codec is not None
         wants_isolation = not shares and self._wants_isolation(task, function)

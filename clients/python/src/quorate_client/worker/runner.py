@@ -44,14 +44,15 @@ class InProcess:
         self._app = app
         self._executor = executor or Executor(app)
         self._threads = ThreadPoolExecutor(concurrency, thread_name_prefix="task")
-        self._placement = Placement(app.functions, can_isolate=False)
+        self._placement = Placement(app, can_isolate=False, has_processes=False)
 
     async def start(self) -> None:
         signals.reset_in_forks()
 
     async def run(self, task: Leased, report: Callable[[Outcome], None]) -> None:
         if task.is_run:
-            return report(await self._executor.run(task))
+            async with self._placement.turn_of(self._app.kinds[task.queue]):
+                return report(await self._executor.run(task))
         async with self._placement.turn_of(find(self._app.functions, task.name)):
             await self._run_task(task, report)
 

@@ -39,6 +39,7 @@ from .commits import Answer, Lease, RefusedError, fitting, shortened
 from .packing import Packing
 from .protocol import HAND_BACK_SECONDS
 from .records import changed_entries, then_of
+from .step_turns import StepTurns
 from .steps import Steps, was_begun
 from .wakeup import Wakeup
 
@@ -80,7 +81,7 @@ class Execution:
         self._cache = cache or RunCache()
         self._caller = self._cache.caller_for(run, definition.app.caller)
         self._packing = Packing(self._caller, run.queue, self._key)
-        self._steps = Steps(run, threads, self._wakeup.set, self._now, self._caller)
+        self._steps = Steps(run, StepTurns(definition), threads, self._wakeup.set, self._now, self._caller)
         self._input: Any = None
         self._then: Any = None
         """The end of the run, once its value is packed."""

@@ -24,6 +24,7 @@ from .attempts import Attempted, attempt, lost, next_attempt, not_stored
 from .output import Emitter
 from .packing import PIECES
 from .records import IN_PROGRESS
+from .step_turns import StepTurns
 
 THREADS_PER_RUN = 32
 """The plain functions of one run that execute at a time."""
@@ -36,6 +37,7 @@ class Steps:
     def __init__(
         self,
         run: Leased,
+        turns: StepTurns,
         threads: futures.Executor,
         changed: Callable[[], None],
         clock: Callable[[], datetime],
@@ -52,6 +54,7 @@ class Steps:
         self.has_skipped = False
         """True if a step was not started because of the drain."""
         self._run = run
+        self._turns = turns
         self._threads = threads
         self._changed = changed
         self._clock = clock
@@ -89,7 +92,7 @@ class Steps:
         name = operation.name
         try:
             # A step's timeout begins when it has its thread.
-            async with contextlib.nullcontext() if step.task.is_async else self._thread_places:
+            async with self._turns.of(step), contextlib.nullcontext() if step.task.is_async else self._thread_places:
                 if step.is_compensation and not await self.strays_have_ended():
                     self.block = self.stray_reason()
                 elif self.is_draining:
@@ -119,6 +122,7 @@ class Steps:
             attempted = await attempt(step, current, self._run.queue, threads)
         finally:
             emitter.close()
+        await self._turns.wait_for_thread(step, threads)
         if "error" in attempted.fields and step.task.timeout is not None and not step.task.is_async:
             stray = asyncio.create_task(threads.free())
             self.strays[stray] = operation.name
