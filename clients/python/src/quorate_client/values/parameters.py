@@ -5,13 +5,12 @@ from __future__ import annotations
 import copy
 import functools
 import inspect
-import json
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from inspect import Parameter
 from typing import Any
 
-from .codecs import PLAIN, Codec, Scope, codec_of, resolve
+from .codecs import PLAIN, Codec, Scope, codec_of, plain, resolve
 from .models import Use, unstable_field
 
 Arguments = tuple[list[Any], dict[str, Any]]
@@ -103,10 +102,9 @@ class Parameters:
             return self._result.dump(result)
         except (TypeError, ValueError) as error:
             try:
-                json.dumps(result)
+                return plain(result)
             except (TypeError, ValueError):
                 raise error from None
-            return result
 
     def load_result(self, data: Any) -> Any:
         try:
