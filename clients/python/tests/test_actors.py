@@ -197,7 +197,7 @@ def test_a_state_is_upgraded_and_a_wrong_call_is_rejected(quorate_test, app):
 
     with quorate_test(app) as env:
         Old.ref("a").call(Old.add, 2)
-        for method, args in (("_secret", []), ("delete", []), ("add", [1, 2])):
+        for method, args in (("_secret", []), ("delete", [])):
             url = f"{env.url}/v1/actors/counter/a/calls/{method}"
             problem = httpx.post(url, json={"args": args}, headers={"prefer": "wait=10"}, timeout=15).json()
             assert (problem["code"], "does not fit" in problem["error"]) == ("actor-rejected", True)

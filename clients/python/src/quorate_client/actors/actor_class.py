@@ -13,8 +13,9 @@ from typing import Any, get_args, get_origin
 
 from ..durable.kinds import Kind, KindApp
 from ..durable.receivers import Method
-from ..values.codecs import Codec, Scope, codec_of, resolve
+from ..values.codecs import PLAIN, Codec, Scope, codec_of, resolve
 from ..values.spans import Span, span_text
+from ..values.unknown_fields import UnknownFields
 
 in_turn: ContextVar[bool] = ContextVar("quorate_in_turn", default=False)
 
@@ -47,10 +48,12 @@ class ActorDef(Kind):
         self.methods = {
             one: Method(app, name, one, function)
             for one in dir(cls)
-            if not one.startswith("_")
-            and not hasattr(base, one)
-            and inspect.isfunction(function := inspect.getattr_static(cls, one))
+            if self.may_take(one) and inspect.isfunction(function := inspect.getattr_static(cls, one))
         }
+
+    def may_take(self, name: str) -> bool:
+        """False if no version of the class can take messages of this name."""
+        return not name.startswith("_") and not hasattr(self._base, name)
 
     @staticmethod
     def is_in_turn() -> bool:
@@ -77,6 +80,12 @@ class ActorDef(Kind):
             actor.state = self.load(state, actor.initial)
         return actor
 
+    def unknown_fields(self, state: Any, stored: Any, version: int | None) -> UnknownFields | None:
+        """The fields of the stored JSON that the loaded state lacks. An upgrade drops them."""
+        if version != self.version or self.codec is PLAIN:
+            return None
+        return UnknownFields.find(self.codec, state, stored)
+
     def load(self, state: Any, initial: Callable[[], Any]) -> Any:
         """A `TypedDict` needs its required keys, unless the initial state lacks some, too."""
         try:
@@ -96,7 +105,7 @@ class ActorDef(Kind):
 
     @functools.cached_property
     def _exact(self) -> Codec:
-        return codec_of(self._annotation, Scope(needs_keys=True))
+        return codec_of(self._annotation, Scope(use="state", needs_keys=True))
 
     @functools.cached_property
     def _annotation(self) -> Any:

@@ -93,6 +93,15 @@ def plain(value: Any) -> Any:
 PLAIN = Codec("JSON", (object,), plain, lambda data: data)
 
 
+def overlap(one: Any, other: Any) -> int:
+    """The number of places at which two JSON values have the same scalar or empty value."""
+    if one and isinstance(one, dict) and isinstance(other, dict):
+        return sum(overlap(item, other[name]) for name, item in one.items() if name in other and name != models.UNSET)
+    if one and isinstance(one, list) and isinstance(other, list):
+        return sum(map(overlap, one, other))
+    return int(one == other)
+
+
 def resolve(annotation: Any, names: dict[str, Any]) -> Any:
     """Evaluates an annotation that is text. One with a name that exists only for type checkers counts as `Any`."""
     try:
@@ -147,7 +156,7 @@ def _class(kind: type, arguments: tuple[Any, ...], scope: Scope) -> Codec:
         return _enum(kind)
     if hasattr(kind, "model_validate_json"):
         to_json = functools.partial(models.dump, kind, use=scope.use)
-        return Codec(kind.__name__, (kind,), to_json, functools.partial(models.load, kind))
+        return Codec(kind.__name__, (kind,), to_json, functools.partial(models.load, kind, use=scope.use))
     if dataclasses.is_dataclass(kind) or is_typeddict(kind) or (issubclass(kind, tuple) and hasattr(kind, "_fields")):
         return _record(kind, _bind(scope, getattr(kind, "__parameters__", ()), arguments))
     if kind is tuple and arguments and arguments[-1] is not ...:
@@ -368,6 +377,9 @@ def _union(hints: list[Any], scope: Scope) -> Codec:
             readers.append((member, value))
         if not readers:
             raise TypeError(f"expected {name}, got {data!r:.60}")
+        if scope.use == "state":
+            # Another version of the code has written it. A member that ignores more of it is another class.
+            return max(readers, key=lambda reader: overlap(data, reader[0].dump(reader[1])))
         return readers[0]
 
     def forms(at: int, value: Any, preferred: Any) -> abc.Iterator[Any]:

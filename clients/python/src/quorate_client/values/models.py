@@ -26,6 +26,9 @@ UNSET = "$unset"
 _ROOT = "$root"
 """Has the JSON of a model that is no object with fields, beside `$unset`."""
 
+_SURPLUS = ("extra_forbidden", "unexpected_keyword_argument")
+"""Pydantic's errors for a field that a class does not declare."""
+
 _Path = list[str | int]
 
 
@@ -43,10 +46,10 @@ def dump(kind: Any, value: Any, use: Use) -> Any:
     return data
 
 
-def load(kind: Any, data: Any) -> Any:
+def load(kind: Any, data: Any, use: Use = "result") -> Any:
     if not _is_marked(data):
-        return kind.model_validate_json(json.dumps(data))
-    value = kind.model_validate_json(json.dumps(_unmarked(data)))
+        return _validated(kind, data, use)
+    value = _validated(kind, _unmarked(data), use)
     unset = {tuple(path) for path in data[UNSET]}
     for path, model in _models(value, []):
         model.model_fields_set.difference_update([name for name in model.model_fields_set if (*path, name) in unset])
@@ -62,6 +65,11 @@ def without_marks(data: Any) -> Any:
     return _unmarked(data) if UNSET in data else {name: without_marks(item) for name, item in data.items()}
 
 
+def without_root(data: Any) -> Any:
+    """The JSON of a model's value, if `$root` wraps it."""
+    return data.get(_ROOT, data) if _is_marked(data) else data
+
+
 def unstable_field(one: Any, other: Any, place: str) -> str | None:
     """The place at which two values differ that were read from the same JSON."""
     if one is other:
@@ -72,6 +80,22 @@ def unstable_field(one: Any, other: Any, place: str) -> str | None:
     return next(
         filter(None, (unstable_field(part, theirs[step], f"{place}.{step}") for step, part in ours.items())), None
     )
+
+
+def _validated(kind: Any, data: Any, use: Use) -> Any:
+    """A state may have the fields of another version of the code, also with `extra="forbid"`."""
+    text = json.dumps(data)
+    try:
+        return kind.model_validate_json(text)
+    except ValueError as error:
+        if use == "state" and any(one["type"] in _SURPLUS for one in getattr(error, "errors", list)()):
+            # Before 2.12, pydantic lacks this option, and raises `TypeError`.
+            with contextlib.suppress(TypeError):
+                value = kind.model_validate_json(text, extra="ignore")
+                # The option would also hide the extras that an inner model allows.
+                if all(model.model_config.get("extra") != "allow" for _, model in _models(value, [])):
+                    return value
+        raise
 
 
 def _exact_form(kind: Any, value: Any, use: Use) -> Any:

@@ -24,12 +24,14 @@ from ...durable.turns import Outbox, outbox
 from ...durable.values import check_size, limit_of, time_of
 from ...transport.http import encode
 from ...values.envelopes import CodecError, ValueCodec, each, opened, opened_call, sealed, tag_of
+from ...values.spans import span_text
 from .. import functions
 from ..leased import Leased
 from ..tracebacks import describe
 from .cache import RunCache
 from .commits import OPS_BYTES_MAX, OPS_MAX, Lease, RefusedError, shortened
 from .packing import sealed_op
+from .protocol import HAND_BACK_SECONDS
 
 log = logging.getLogger("quorate.worker")
 
@@ -40,6 +42,15 @@ REPLIES_BYTES_MAX = 64 * 1024
 
 TURN_SECONDS = 0.1
 """A turn takes no further message after this time, so that slow methods do not hold back the replies before them."""
+
+UNKNOWN_SECONDS = 600.0
+"""A message waits this long for a worker that knows it. Then its actor is blocked, so an operator can skip it."""
+
+UNKNOWN_PAUSE_MAX_SECONDS = 10.0
+
+
+class UnknownMessageError(Exception):
+    """This code lacks the method, or the arguments do not fit it. Another version of the code may know the message."""
 
 
 @dataclass
@@ -62,10 +73,13 @@ class Turn:
         self._lease = lease
         self._threads = threads
         self._now = time_of(run.payload["now"])
-        self._caller = (cache or RunCache()).caller_for(run, definition.app.caller)
+        self._cache = cache or RunCache()
+        self._caller = self._cache.caller_for(run, definition.app.caller)
         self._stored = b""
         self._is_draining = False
         self._has_wrong_state = False
+        self._knows_all_fields = False
+        """True once a message has shown that the state has no unknown fields. Later ones need not look."""
 
     def drain(self) -> None:
         self._is_draining = True
@@ -73,7 +87,11 @@ class Turn:
     async def run(self) -> None:
         self._stored = encode(await opened(self._caller.codec, self._run.payload["state"]))
         in_turn.set(True)
-        handled, error = await self._handle_all()
+        try:
+            handled, error = await self._handle_all()
+        except UnknownMessageError as unknown:
+            await self._lease.commit([], self._wait_for_other_code(str(unknown)))
+            return
         while True:
             try:
                 return await self._commit(handled, error)
@@ -85,7 +103,7 @@ class Turn:
                 handled = handled[: len(handled) // 2]
 
     async def _handle_all(self) -> tuple[list[Handled], str | None]:
-        """Returns the messages that have run, and the error of the next one."""
+        """Returns the messages that have run, and the error of the next one. Raises if the first one is unknown."""
         handled: list[Handled] = []
         # A message that ends its process takes the whole turn along. So after a failure, each one has its own turn.
         messages = self._run.payload["messages"][: 1 if self._run.attempt > 1 else None]
@@ -97,6 +115,10 @@ class Turn:
         for message in messages:
             try:
                 one = await self._handle(message, handled[-1].state if handled else None)
+            except UnknownMessageError:
+                if not handled:
+                    raise
+                break
             except (Exception, asyncio.CancelledError) as error:
                 if self._run.is_given_back:
                     raise
@@ -118,6 +140,8 @@ class Turn:
             version = run.payload["code_version"] if state is None else definition.version
             key, stored = run.id.split(":", 2)[2], json.loads(state or self._stored)
             actor: Actor[Any] = definition.instance(key, stored, version, now=self._now, message_id=message["id"])
+            unknown = None if self._knows_all_fields else definition.unknown_fields(actor.state, stored, version)
+            self._knows_all_fields = unknown is None
             trace = {"traceparent": message["traceparent"]} if message.get("traceparent") else {}
             current = RunningTask(message["id"], method.task.name, run.queue, run.attempt, args, kwargs, trace)
             running.set(current)
@@ -128,7 +152,7 @@ class Turn:
             return Handled(message, {"number": message["number"], "error": shortened(str(reject))}, state)
         result = json.loads(encode(method.parameters.dump_result(result)))
         check_size(f"the reply of `{method.task.name}`", result, limit_of(definition.app))
-        changed = encode(definition.codec.dump(actor.state))
+        changed = encode((unknown or definition.codec).dump(actor.state))
         if len(changed) > limit_of(definition.app, STATE_BYTES_MAX):
             raise ValueError(f"the state has {len(changed)} bytes of JSON; the limit is {STATE_BYTES_MAX}")
         return Handled(message, {"number": message["number"], "result": result}, changed, actor._effects)
@@ -140,7 +164,7 @@ class Turn:
         return await opened_call(self._caller.codec, message)
 
     def _read(self, message: dict[str, Any]) -> tuple[Method, list[Any], dict[str, Any]]:
-        """Rejects a message that no attempt could run, so that a wrong call does not block the actor."""
+        """Rejects only a message that no version of the code could take."""
         methods, name = self._definition.methods, message["method"]
         args, kwargs = message.get("args") or [], message.get("kwargs") or {}
         try:
@@ -150,8 +174,27 @@ class Turn:
             return methods[name], *methods[name].parameters.load(args, kwargs)
         except TypeError as error:
             reason = f"the message `{name}` does not fit `{self._definition.name}`: {error}"
+            if self._definition.may_take(name):
+                raise UnknownMessageError(reason) from error
             log.warning("%s rejects a message: %s", self._run.id, reason)
             raise Reject(reason) from error
+
+    def _wait_for_other_code(self, reason: str) -> Any:
+        """The `then` for an unknown first message. The cluster counts no releases, so this process keeps the time."""
+        run, now = self._run, self._now.timestamp()
+        name = f"unknown since {run.payload['messages'][0]['id']}".encode()
+        since = self._cache.get(run, name)
+        if not since:
+            log.warning("%s waits for a worker with other code: %s", run.id, reason)
+            self._cache.put(run, name, b"%f" % now)
+        waited = now - float(since or now)
+        if waited < UNKNOWN_SECONDS:
+            pause = min(max(waited / 10, HAND_BACK_SECONDS), UNKNOWN_PAUSE_MAX_SECONDS)
+            return {"release": {"delay": span_text(pause)}}
+        # After `resume`, the message waits again.
+        self._cache.put(run, name, b"")
+        log.warning("%s is blocked: %s", run.id, reason)
+        return {"block": shortened(reason)}
 
     async def _commit(self, handled: list[Handled], error: str | None) -> None:
         then: Any = "delete" if handled and handled[-1].effects.deletes else "park"
