@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import hashlib
 import json
 import logging
 import time
@@ -48,6 +49,9 @@ UNKNOWN_SECONDS = 600.0
 
 UNKNOWN_PAUSE_MAX_SECONDS = 10.0
 
+_KNOWN_STATE = b"known state"
+"""The cache has the digest of the last state without unknown fields. A search for them costs a second conversion."""
+
 
 class UnknownMessageError(Exception):
     """This code lacks the method, or the arguments do not fit it. Another version of the code may know the message."""
@@ -78,8 +82,6 @@ class Turn:
         self._stored = b""
         self._is_draining = False
         self._has_wrong_state = False
-        self._knows_all_fields = False
-        """True once a message has shown that the state has no unknown fields. Later ones need not look."""
 
     def drain(self) -> None:
         self._is_draining = True
@@ -140,8 +142,8 @@ class Turn:
             version = run.payload["code_version"] if state is None else definition.version
             key, stored = run.id.split(":", 2)[2], json.loads(state or self._stored)
             actor: Actor[Any] = definition.instance(key, stored, version, now=self._now, message_id=message["id"])
-            unknown = None if self._knows_all_fields else definition.unknown_fields(actor.state, stored, version)
-            self._knows_all_fields = unknown is None
+            is_known = self._cache.get(run, _KNOWN_STATE) == self._digest(state or self._stored)
+            unknown = None if is_known else definition.unknown_fields(actor.state, stored, version)
             trace = {"traceparent": message["traceparent"]} if message.get("traceparent") else {}
             current = RunningTask(message["id"], method.task.name, run.queue, run.attempt, args, kwargs, trace)
             running.set(current)
@@ -155,7 +157,13 @@ class Turn:
         changed = encode((unknown or definition.codec).dump(actor.state))
         if len(changed) > limit_of(definition.app, STATE_BYTES_MAX):
             raise ValueError(f"the state has {len(changed)} bytes of JSON; the limit is {STATE_BYTES_MAX}")
+        if unknown is None:
+            self._cache.put(run, _KNOWN_STATE, self._digest(changed))
         return Handled(message, {"number": message["number"], "result": result}, changed, actor._effects)
+
+    def _digest(self, state: bytes) -> bytes:
+        """Includes the class, because another one may not know all fields of the same state."""
+        return hashlib.sha256(b"%d " % id(self._definition) + state).digest()
 
     async def _opened(self, message: dict[str, Any]) -> dict[str, Any]:
         match message.get("args"):
