@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, ClassVar
 
 import httpx
 
-from .values.spans import Span, time_left
+from .values.spans import Span, time_left, time_text
 
 if TYPE_CHECKING:
     from .types import TaskInfo
@@ -102,9 +103,18 @@ class TaskCancelledError(TaskError):
     """The task was cancelled."""
 
 
-class Retry(Exception):  # noqa: N818 - it asks for something, as `celery.exceptions.Retry` does
-    """A task raises this to be tried again: after `after` seconds, or after the usual pause."""
+class DeclarationError(ValueError):
+    """A worker does not start, because a declaration contradicts what the cluster has stored."""
 
-    def __init__(self, reason: str = "the task asked to be tried again", *, after: Span | None = None) -> None:
+
+class Retry(Exception):  # noqa: N818 - it asks for something, as `celery.exceptions.Retry` does
+    """A task raises this to be tried again: `after` a duration or a time, or else after the usual pause."""
+
+    def __init__(
+        self, reason: str = "the task asked to be tried again", *, after: Span | datetime | None = None
+    ) -> None:
         super().__init__(reason)
+        if isinstance(after, datetime):
+            time_text(after)  # raises for a time without a zone
+            after = after - datetime.now(timezone.utc)
         self.after: float | None = None if after is None else time_left(after)
