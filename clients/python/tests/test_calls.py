@@ -128,13 +128,13 @@ def test_a_schedule_of_a_declared_task_has_its_own_options(app, cron):
         pass
 
     task = {"queue": "reports", "payload": {"task": "report", "args": []}, "retry": {"attempts_max": 1}}
-    assert app.declared_schedules["report"].body == {"cron": cron, "task": task}
+    assert app.declared_schedules["report"].body == {"cron": cron, "missed": "once", "task": task}
     assert "reports" in app.declared_queues()
     assert report.queue == "default"
 
 
 def test_a_schedule_is_a_cron_expression_or_a_duration(app):
-    @app.every("0 3 * * *", timezone="Europe/Berlin", missed="once", queue="night")
+    @app.every("0 3 * * *", timezone="Europe/Berlin", missed="skip", queue="night")
     async def report():
         pass
 
@@ -145,15 +145,16 @@ def test_a_schedule_is_a_cron_expression_or_a_duration(app):
 
     app.every("1h 30m", name="longer")(clean)
     bodies = {name: schedule.body for name, schedule in app.declared_schedules.items()}
+    often = {"queue": "often", "payload": {"task": "clean", "args": []}}
     assert bodies == {
         "report": {
             "cron": "0 3 * * *",
             "timezone": "Europe/Berlin",
-            "missed": "once",
+            "missed": "skip",
             "task": {"queue": "night", "payload": {"task": "report", "args": []}},
         },
-        "clean": {"every": "900000ms", "task": {"queue": "often", "payload": {"task": "clean", "args": []}}},
-        "longer": {"every": "5400000ms", "task": {"queue": "often", "payload": {"task": "clean", "args": []}}},
+        "clean": {"every": "900000ms", "missed": "once", "task": often},
+        "longer": {"every": "5400000ms", "missed": "once", "task": often},
     }
     with pytest.raises(TypeError, match="time zone"):
         app.every("15m", timezone="UTC")(clean)

@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import re
 import subprocess
 import sys
 import textwrap
@@ -163,7 +162,6 @@ SCATTERED = {
     "library/tasks.py": """
         from quorate_client.django import app
         receivers = []
-        app.every("0 3 1 1 *", name="vague")(lambda: None)
         app.every("0 3 1 1 *", name="exact", timezone="UTC")(lambda: None)
         app.every("300d", name="interval")(lambda: None)
     """,
@@ -179,7 +177,7 @@ SCATTERED = {
 
 @pytest.mark.both_children
 @pytest.mark.parametrize(("options", "modules"), [([], ["tags", "views"]), (["--skip-checks"], ["views"])])
-def test_each_process_has_the_whole_project_and_a_cron_without_a_zone_warns(tmp_path, children, options, modules):
+def test_each_process_has_the_whole_project(tmp_path, children, options, modules):
     log = tmp_path / "worker.log"
     with node_in_memory() as url:
         environment = write_project(tmp_path, SCATTERED, [url]) | {"CHILDREN": children}
@@ -188,7 +186,31 @@ def test_each_process_has_the_whole_project_and_a_cron_without_a_zone_warns(tmp_
             assert app.send_task("library.views.connected", retries=0).wait(timeout=60) == modules
         app.sync.close()
     assert ("imports the app itself" in log.read_text()) == (children == "spawned")
-    assert set(re.findall("`(.*)` runs in UTC, but TIME_ZONE is Europe/Oslo", log.read_text())) == {"vague"}
+
+
+OWN_APP = "from quorate_client import Quorate; app = Quorate(); "
+VAGUE = OWN_APP + "app.every('0 3 * * *', name='books')(lambda: None)"
+SAME_TASK = OWN_APP + "app.task(name='send')(lambda: None)"
+SAME_SCHEDULE = OWN_APP + "app.every('1h', name='sweep')(app.task(lambda: None))"
+
+
+@pytest.mark.parametrize(
+    ("files", "error"),
+    [
+        ({"mail/tasks.py": VAGUE}, "`books` needs a time zone, because TIME_ZONE is Europe/Oslo"),
+        ({"mail/__init__.py": VAGUE}, "`books` needs a time zone, because TIME_ZONE is Europe/Oslo"),
+        ({"mail/tasks.py": SAME_TASK, "texts/tasks.py": SAME_TASK}, "are the task `send`"),
+        ({"mail/tasks.py": SAME_SCHEDULE, "texts/tasks.py": SAME_SCHEDULE}, "two apps have the schedule `sweep`"),
+    ],
+)
+def test_a_project_with_an_ambiguous_declaration_does_not_start(tmp_path, files, error):
+    settings = 'INSTALLED_APPS = ["mail", "quorate_client.django", "texts"]; TIME_ZONE = "Europe/Oslo"'
+    project = {"settings.py": settings, "texts/tasks.py": ""} | files
+    environment = write_project(tmp_path, project, ["http://127.0.0.1:1"])
+    command = [sys.executable, "-m", "django", "quorate_worker"]
+    ended = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=60)
+    assert ended.returncode != 0
+    assert error in ended.stderr
 
 
 def test_djangos_own_tasks_behave_as_its_documents_say(tmp_path):

@@ -1,11 +1,12 @@
 """`@task.on_failure` and `@task.on_success` run when a task has ended for good."""
 
+import asyncio
 from decimal import Decimal
 
 import pytest
 
 from conftest import wait_until
-from quorate_client import ConflictError, InvalidRequestError, Quorate, TaskFailedError, current_task
+from quorate_client import ApiError, ConflictError, InvalidRequestError, Quorate, TaskFailedError, current_task
 
 
 @pytest.fixture
@@ -122,3 +123,50 @@ async def test_the_cluster_refuses_wrong_hooks(lab):
         await extend({}, {}, lease_token="0" * 16)
     changed = await extend({"$hooks": 1, "a": 2}, {"failed": ["b"]})
     assert changed["payload"] == {"a": 2, "$hooks": {"failed": ["b"], "succeeded": []}}
+
+
+@pytest.mark.parametrize("is_task_first", [True, False])
+async def test_a_hook_keeps_the_options_and_the_hooks_of_its_task(quorate_test, divide, is_task_first):
+    app, starts, alerts = divide.app, [], []
+
+    async def refund(task):
+        starts.append(task.id)
+        await asyncio.Event().wait()
+
+    declare = app.task(queue="money", retries=0, priority=3, timeout=0.2)
+    declared = divide.on_failure(declare(refund)) if is_task_first else declare(divide.on_failure(refund))
+    declared.on_failure(lambda task, error: alerts.append(error.task["last_error"]))
+    async with quorate_test(app) as env:
+        failed = await divide.delay(Decimal(0))
+        await env.advance("1h")
+        [hook] = (await app.tasks.list(queue="money", status="failed"))["data"]
+    assert (hook["attempts"], hook["priority"], starts) == (1, 3, [failed.id])
+    assert ["longer than 0.2 s" in alert for alert in alerts] == [True]
+
+
+async def test_a_task_with_an_idempotency_key_has_its_hooks_before_a_worker_sees_it(quorate_test, divide, ends):
+    app = divide.app
+    async with quorate_test(app) as env:
+        await app.queues.configure("default", paused=True)
+        expired = [await divide.apply_async(expires="1ms", idempotency_key="one")]
+        expired += await app.enqueue_all([divide.with_options(expires="1ms").s()] * 2, idempotency_key="two")
+        for result in expired:
+            with pytest.raises(TaskFailedError):
+                await result.get(timeout=60)
+        await app.queues.configure("default", paused=False)
+        await env.settle()
+    assert sorted(ends) == sorted((result.id, 0, TaskFailedError) for result in expired)
+
+
+async def test_a_repeated_call_may_have_hooks_that_the_first_one_lacked(lab):
+    task = lab.app.task(name="pay", queue=lab.queue)(lambda amount: None)
+
+    async def send(amount):
+        batch = await lab.app.enqueue_all([task.s(amount)] * 2, idempotency_key=f"{lab.queue}-batch")
+        return [result.id for result in (*batch, await task.apply_async(amount, idempotency_key=lab.queue))]
+
+    first = await send(1)
+    task.on_failure(lambda: None)
+    assert await send(1) == first
+    with pytest.raises(ApiError, match="idempotency-key-reused"):
+        await send(2)

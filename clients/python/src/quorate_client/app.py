@@ -6,7 +6,6 @@ import asyncio
 import itertools
 import os
 import ssl
-import warnings
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from datetime import timedelta
 from functools import cached_property
@@ -32,11 +31,12 @@ from .durable.kinds import Kind
 from .durable.lists import Runs
 from .tasks import limits
 from .tasks.enqueue import enqueue, enqueue_all, enqueue_shared
-from .tasks.names import check_unambiguous, default_name, find
+from .tasks.names import default_name, find
 from .tasks.options import TaskOptions, check, new_task, resolve
+from .tasks.origin import Origin
 from .tasks.result import AsyncResult
 from .tasks.schedule import Schedule
-from .tasks.task import Signature, Task, encode_all, send_or_defer
+from .tasks.task import EndHook, Signature, Task, encode_all, send_or_defer
 from .transport.batches import Batches
 from .transport.http import AsyncIO, BlockingIO, Caller, run_blocking
 from .transport.retries import Nodes
@@ -174,11 +174,14 @@ class Quorate:
         are tried again. `timeout` limits one attempt. With `isolated=True` each attempt has a process to itself, and
         with `False` it shares the memory of other tasks. By default `quorate-worker` chooses.
 
-        Raises `ValueError` for a value that the cluster would refuse.
+        Raises `ValueError` for a value that the cluster would refuse, and if another function has the name.
         """
 
         def declare(function: Callable[..., Any]) -> Task[..., Any, Any]:
             chosen = name or default_name(function)
+            origin = Origin(function, (options, rate, retry_for, timeout, isolated))
+            if (other := self.functions.get(chosen)) is not None:
+                origin.check_replaces(other.origin, f"the task `{chosen}`")
             own = cast(TaskOptions, options if rate is None else {"queue": resource_name(chosen), **options})
             with limits.naming(chosen):
                 check(own)
@@ -190,9 +193,14 @@ class Quorate:
                 if rate is not None:
                     task.rate = per_second(rate)
                     self._limit(task.queue, task.rate)
-            if (other := self.functions.get(chosen)) is not None:
-                check_unambiguous(chosen, other.function, function)
+            task.origin = origin
+            if other is not None and other.function is function:
+                task.hook_names = other.hook_names
             self.functions[chosen] = task
+            # `@app.task` may stand above `@other.on_failure`.
+            for hook in list(self.functions.values()):
+                if isinstance(hook, EndHook) and hook.function is function and not hook.is_adopted:
+                    hook.adopt(task)
             return task
 
         return declare if function is None else declare(function)
@@ -234,9 +242,9 @@ class Quorate:
         """Runs a function without arguments again and again: `@app.every("15m")`, `@app.every("0 3 * * *")`.
 
         The second form is a cron expression, in UTC or in `timezone`. `missed` says what happens to the times at which
-        no node was up. Workers register the schedule when they start. Further schedules of the same name get `.2`,
-        `.3` and so on. Above `@app.workflow`, it starts one run at each time. With `unique_key`, it skips a time while
-        the last task or run is open. The other options are those of `task`.
+        no node was up; by default they get one task. Workers register the schedule when they start. Further schedules
+        of a function get `.2`, `.3` and so on. Above `@app.workflow`, it starts one run at each time. With
+        `unique_key`, it skips a time while the last task or run is open. The other options are those of `task`.
         """
         given = {"rate": rate, "retry_for": retry_for, "timeout": timeout, "isolated": isolated}
         of_function: dict[str, Any] = {option: value for option, value in given.items() if value is not None}
@@ -258,9 +266,8 @@ class Quorate:
                 signature = task.with_options(**options).s()
                 declared = Schedule.of(schedule, signature, timezone=timezone, missed=missed)
             first = name or declaration.name
-            if "cron" in declared.body and timezone is None and (local := framework.current.local_timezone()):
-                advice = f'pass timezone="{local}" or timezone="UTC"'
-                warnings.warn(f"the schedule `{first}` runs in UTC, but TIME_ZONE is {local}; {advice}", stacklevel=2)
+            declared.check_timezone(first)
+            declared.check_shares_name(self.declared_schedules.get(resource_name(first), declared), first)
             names = (resource_name(f"{first}.{number}" if number > 1 else first) for number in itertools.count(1))
             free = next(one for one in names if self.declared_schedules.get(one, declared) == declared)
             self.declared_schedules[free] = declared
@@ -287,8 +294,10 @@ class Quorate:
         """
 
         def declare(function: Handler) -> Handler:
-            if (other := self.consumers.get(name)) is not None and other.source != Consumer.source_of(function):
-                raise ValueError(f"`{other.source}` is the consumer `{name}`, too; give one of them another name")
+            origin = Origin(function)
+            if (other := self.consumers.get(name)) is not None:
+                origin.check_replaces(other.task.origin, f"the consumer `{name}`")
+                other.task.origin = None
             self.consumers[name] = Consumer(
                 self,
                 name,
@@ -300,13 +309,14 @@ class Quorate:
                 queue=queue,
                 timeout=timeout,
             )
+            self.consumers[name].task.origin = origin
             return function
 
         return declare
 
     def declared_queues(self) -> set[str]:
         """The queues that the tasks and schedules of this app name."""
-        scheduled = {schedule.body["task"]["queue"] for schedule in self.declared_schedules.values()}
+        scheduled = {schedule.queue for schedule in self.declared_schedules.values()}
         return {task.queue for task in self.functions.values()} | scheduled | self.further_queues
 
     # Declaring workflows and actors
@@ -332,13 +342,13 @@ class Quorate:
         """Makes an `async def` function a workflow. Its first parameter is the `Workflow`.
 
         A run keeps the `version` with which it began, and is cancelled after `deadline`. `lanes` spreads the keys over
-        so many shards; it must never change.
+        so many shards; a worker refuses another number while runs exist.
         """
 
         def declare(function: Any) -> WorkflowDef[..., Any]:
             kind = name or resource_name(default_name(function))
             definition = WorkflowDef(self, function, kind, version=version, deadline=deadline, lanes=lanes)
-            definition.register()
+            definition.declare(function)
             return definition
 
         return declare if function is None else declare(function)
@@ -379,7 +389,7 @@ class Quorate:
             definition = ActorDef(
                 self, cls, Actor, kind, version=version, expires=expires, retries=retries, lanes=lanes
             )
-            definition.register()
+            definition.declare(cls)
             cls._definition = definition
             return cls
 

@@ -16,6 +16,7 @@ def find_app() -> Quorate:
     for other in others:
         if set(other.nodes) != set(first.nodes):
             raise ValueError("the tasks of the project are on several clusters; name one app as module:variable")
+        _check_names(first, other)
         first.functions |= other.functions
         first.kinds |= other.kinds
         first.consumers |= other.consumers
@@ -23,6 +24,18 @@ def find_app() -> Quorate:
         first.rates |= other.rates
         first.declared_schedules |= other.declared_schedules
     return first
+
+
+def _check_names(first: Quorate, other: Quorate) -> None:
+    """Raises `ValueError` if the two apps give one name to different things."""
+    for name, task in other.functions.items():
+        if task.origin is not None and name in first.functions:
+            task.origin.check_replaces(first.functions[name].origin, f"the task `{name}`")
+    for kind in other.kinds.values():
+        kind.check_name(first.kinds)
+    for name, schedule in other.declared_schedules.items():
+        if first.declared_schedules.get(name, schedule) != schedule:
+            raise ValueError(f"two apps have the schedule `{name}`; give one of the schedules another name=")
 
 
 def __getattr__(name: str) -> Quorate:

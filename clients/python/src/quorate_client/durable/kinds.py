@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 import zlib
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Mapping
 from typing import Any, Protocol, TypeVar, cast
 from urllib.parse import quote
 
 from ..current import framework
+from ..tasks.origin import Origin
 from ..tasks.result import has_loop
 from ..tasks.task import TaskApp
 from ..transport.client import Client
@@ -38,8 +39,9 @@ class Kind:
         self.name = name
         self.module = module
         self.version = version
-        self.lanes = [name] if lanes == 1 else [f"{name}.{number}" for number in range(lanes)]
-        if not _NAME.fullmatch(self.lanes[-1]):
+        self.lanes = lane_names(name, lanes)
+        self.origin: Origin | None = None
+        if not is_kind_name(self.lanes[-1]):
             raise ValueError(f"`{self.lanes[-1]}` is no name of a kind; use up to 64 letters, digits, `_`, `.` and `-`")
 
     def lane_of(self, key: str) -> str:
@@ -48,16 +50,38 @@ class Kind:
             raise ValueError(f"{key!r} is no key of `{self.name}`; use 1 to 180 visible ASCII characters without `/`")
         return self.lanes[zlib.crc32(key.encode()) % len(self.lanes)]
 
+    def declare(self, declared: object) -> None:
+        """Adds it to its app. Raises `ValueError` if another function or class has its name or one of its lanes."""
+        self.origin = Origin(declared)
+        self.check_name(self.app.kinds)
+        self.register()
+
+    def check_name(self, kinds: Mapping[str, Kind]) -> None:
+        for lane, other in kinds.items():
+            if other.name != self.name and lane in self.lanes:
+                raise ValueError(
+                    f"both `{other.name}` and `{self.name}` need the kind `{lane}`; give one another name="
+                )
+            if other.name == self.name and self.origin is not None:
+                self.origin.check_replaces(other.origin, f"the workflow or actor `{self.name}`")
+
     def register(self) -> None:
-        """Adds it to its app. A module may declare a kind again."""
-        for lane in self.lanes:
-            other = self.app.kinds.get(lane)
-            if other is not None and (type(other), other.module, other.name) != (type(self), self.module, self.name):
-                raise ValueError(f"`{other.module}` has a workflow or actor `{lane}`, too; give one another name=")
-        self.app.kinds.update(dict.fromkeys(self.lanes, self))
+        """Takes the place of an earlier declaration."""
+        kinds: dict[str, Kind] = self.app.kinds
+        for lane in [lane for lane, other in kinds.items() if other.name == self.name and lane not in self.lanes]:
+            del kinds[lane]
+        kinds.update(dict.fromkeys(self.lanes, self))
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name}>"
+
+
+def lane_names(name: str, lanes: int) -> list[str]:
+    return [name] if lanes == 1 else [f"{name}.{number}" for number in range(lanes)]
+
+
+def is_kind_name(name: str) -> bool:
+    return _NAME.fullmatch(name) is not None
 
 
 def path_of(*parts: str) -> str:

@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any
 
+from ..current import framework
 from ..values.spans import seconds, span_text
 from . import cron, limits
-from .task import HOOKS, Signature, Task
+from .hooked import HOOKS
+from .origin import running_module
+from .task import Signature, Task
 
 
 @dataclass(frozen=True)
 class Schedule:
     body: dict[str, Any]
     """As `PUT /v1/schedules/{name}` reads it."""
+    module: str = field(default_factory=lambda: running_module()[0], compare=False)
+    """The module whose import has declared it."""
 
     @classmethod
     def of(
@@ -46,13 +51,34 @@ class Schedule:
             raise ValueError(f"the interval of a schedule must be from 1 s to 366 days, not {times}")
         else:
             body["every"] = span_text(times)
-        body["missed"] = missed
+        # The default of a node of 0.1.5 is `skip`.
+        body["missed"] = missed or "once"
         return cls({name: value for name, value in body.items() if value is not None})
+
+    @property
+    def task_name(self) -> str:
+        return str(self.body["task"]["payload"]["task"])
+
+    @property
+    def queue(self) -> str:
+        return str(self.body["task"]["queue"])
+
+    def check_timezone(self, name: str) -> None:
+        """Raises `ValueError` if a cron expression could mean UTC or the time zone of the project."""
+        if "cron" in self.body and "timezone" not in self.body and (local := framework.current.local_timezone()):
+            advice = f'pass timezone="{local}" or timezone="UTC"'
+            raise ValueError(f"the schedule `{name}` needs a time zone, because TIME_ZONE is {local}; {advice}")
+
+    def check_shares_name(self, other: Schedule, name: str) -> None:
+        """Raises `ValueError` unless both run the same task."""
+        if other.task_name != self.task_name:
+            tasks = f"`{other.task_name}` and `{self.task_name}`"
+            raise ValueError(f"both {tasks} have the schedule `{name}`; give one of the schedules another name=")
 
     def with_hooks(self, functions: Mapping[str, Task[..., Any, Any]]) -> dict[str, Any]:
         """The body with the hooks of its task, which a program declares after the schedule."""
         task = self.body["task"]
-        function = functions.get(task["payload"]["task"])
+        function = functions.get(self.task_name)
         if function is None or not function.hook_names:
             return self.body
         return self.body | {"task": task | {"payload": task["payload"] | {HOOKS: function.hook_names}}}

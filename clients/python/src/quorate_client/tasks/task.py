@@ -12,23 +12,24 @@ from typing_extensions import Unpack
 
 from ..current import framework, tracing
 from ..current.hooks import Hook, Hooks
-from ..transport.http import encode
+from ..current.running import current_task
+from ..errors import ApiError
+from ..transport.http import conditions, encode
 from ..values.codecs import plain
 from ..values.models import Use
 from ..values.parameters import Parameters
 from .celery import celery_arguments
+from .hooked import HOOKS, KEY_REUSED
 from .limits import check_request
 from .names import find
 from .options import TaskOptions, check, new_task, resolve
+from .origin import Origin
 from .result import AsyncResult, ResultApp
 
 P = ParamSpec("P")
 R = TypeVar("R")
 C = TypeVar("C")
 F = TypeVar("F", bound=Callable[..., Any])
-
-HOOKS = "$hooks"
-"""A member of the payload. It names the tasks that the cluster enqueues when this one has ended."""
 
 HOOKS_MAX = 8
 
@@ -75,13 +76,18 @@ class Signature(Generic[R]):
             return new_task(self.name, plain(list(self.args)), plain(dict(self.kwargs)), self.options)
         return new_task(self.name, *self.parameters.dump(self.args, self.kwargs), self.options)
 
-    def encode(self, *, traced: bool = False) -> bytes:
-        """Raises `TypeError` if an argument would change on the way. `traced` adds the trace and the hooks."""
-        return self._encode(traced, {})
+    def encode(self) -> bytes:
+        """Raises `TypeError` if an argument would change on the way."""
+        return self._encode({})
 
     def request(self, *, traced: bool) -> bytes:
-        """Like `encode`, for a request that sends the task."""
-        return self._encode(traced, self.marks())
+        """Like `encode`, for a request that sends the task. It adds the hooks, and the trace if `traced` is true."""
+        members = self.marks()
+        if traced and (trace := tracing.current_context()):
+            members["trace"] = trace
+        if (function := self.app.functions.get(self.name)) and function.hook_names:
+            members[HOOKS] = function.hook_names
+        return self._encode(members)
 
     def marks(self) -> dict[str, Any]:
         """The members of the payload that tell the worker about the options of this call."""
@@ -96,14 +102,10 @@ class Signature(Generic[R]):
         parameters = self.parameters and self.parameters.with_use(use)
         return Signature(self.app, self.name, self.args, self.kwargs, self.options, parameters)
 
-    def _encode(self, traced: bool, marks: dict[str, Any]) -> bytes:
+    def _encode(self, members: dict[str, Any]) -> bytes:
         try:
             body = self.body()
-            body["payload"] |= marks
-            if traced and (trace := tracing.current_context()):
-                body["payload"]["trace"] = trace
-            if traced and (function := self.app.functions.get(self.name)) and function.hook_names:
-                body["payload"][HOOKS] = function.hook_names
+            body["payload"] |= members
             return encode(body)
         except (TypeError, ValueError, RecursionError) as error:
             raise TypeError(
@@ -162,6 +164,8 @@ class Task(Generic[P, C, R]):
         self.parameters = Parameters(function)
         self.hook_names: dict[str, list[str]] = {}
         """The tasks that follow its end, by its status."""
+        self.origin: Origin | None = None
+        """The decorator sets it."""
 
     @property
     def queue(self) -> str:
@@ -198,7 +202,8 @@ class Task(Generic[P, C, R]):
         """Has `hook(task, error)` called when a task has failed for good, also if its worker has died.
 
         `task` is a `RunningTask` with the id and the arguments, and `error` is a `TaskFailedError`. The hook may leave
-        out parameters. It runs as a task of its own in the same queue, so it is retried if it raises.
+        out parameters. It runs as a task of its own in the same queue, so it is retried if it raises. A hook that
+        is declared with `@app.task` keeps its options.
         """
         return self._add_hook(hook, "on_failure", "failed")
 
@@ -211,7 +216,10 @@ class Task(Generic[P, C, R]):
         if len(names) == HOOKS_MAX:
             raise ValueError(f"the task `{self.name}` can have at most {HOOKS_MAX} {label} hooks")
         name = f"{self.name}:{label}" + (f":{len(names) + 1}" if names else "")
-        self.app.functions[name] = EndHook(self, hook.function if isinstance(hook, Task) else hook, name, status)
+        end_hook: EndHook[...] = EndHook(self, hook, name, status)
+        self.app.functions[name] = end_hook
+        if isinstance(hook, Task):
+            end_hook.adopt(hook)
         self.hook_names[status] = [*names, name]
         return hook
 
@@ -236,11 +244,41 @@ class EndHook(Task[P, Any, None]):
     """The task that calls a hook. Its payload has only the id of the task that has ended."""
 
     def __init__(self, of: Task[..., Any, Any], function: Callable[..., Any], name: str, status: str) -> None:
+        function = function.function if isinstance(function, Task) else function
         super().__init__(of.app, function, name, {"queue": of.queue})
         self.of = of
         self.status = status
         self.takes = Hook(function, offered=2).count
         """The number of its parameters."""
+        self.is_adopted = False
+
+    def adopt(self, declared: Task[..., Any, Any]) -> None:
+        """Takes the options and the hooks of a task with the same function.
+
+        The cluster enqueues every hook with fixed options. So that task only sends another one, which has the options.
+        """
+        self.is_adopted = True
+        self.retry_for = declared.retry_for
+        self.timeout = declared.timeout
+        self.isolated = declared.isolated
+        self.hook_names = declared.hook_names
+        if not declared.options:
+            return
+        sender: Task[..., Any, Any] = Task(self.app, self._send, self.name, self.options, isolated=False)
+        sender.__module__ = self.__module__
+        self.name += ":run"
+        self.options = declared.options
+        self.app.functions |= {sender.name: sender, self.name: self}
+
+    async def _send(self, ended_id: str) -> None:
+        """The id passes no codec, as in a hook that the cluster enqueues."""
+        content = Signature[None](self.app, self.name, [ended_id], {}, self.options).request(traced=False)
+        try:
+            await self.app.caller.request("POST", "/v1/tasks", content=content, headers=conditions(current_task().id))
+        except ApiError as error:
+            # An earlier attempt has sent it, before a deploy changed its options.
+            if error.code != KEY_REUSED:
+                raise
 
 
 def arguments(

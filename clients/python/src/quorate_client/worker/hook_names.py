@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..tasks.task import HOOKS, Task
+from ..tasks.hooked import HOOKS
+from ..tasks.task import Task
 from .leased import Leased
 from .protocol import Protocol
 
