@@ -1,13 +1,15 @@
 """A declaration holds on every path, and through a deploy."""
 
 import json
+import os
 import subprocess
+import sys
 from datetime import datetime, timezone
 
 import pytest
 
-from conftest import BINARY, wait_until
-from quorate_client import InvalidRequestError, Quorate
+from conftest import BINARY, HERE, STARTS, wait_until
+from quorate_client import InvalidRequestError, NotFoundError, Quorate
 from quorate_client.tasks import cron
 from quorate_client.tasks.options import new_task
 from quorate_client.transport.http import encode, run_blocking
@@ -148,7 +150,7 @@ def test_a_former_queue_is_left_to_a_worker_that_declares_it(lab, deploy):
     assert "former queue" not in other.text()
 
 
-def test_a_removed_schedule_is_named_by_the_worker_and_by_status(lab, deploy, cluster):
+def test_a_removed_schedule_is_named_by_status_and_deleted_by_the_next_version(lab, deploy, cluster):
     def warnings():
         shown = subprocess.run([BINARY, "status", "--json", f"--url={cluster.urls[0]}"], capture_output=True)
         return " ".join(one for one in json.loads(shown.stdout)["warnings"] if f"`{lab.queue}`" in one)
@@ -161,5 +163,17 @@ def test_a_removed_schedule_is_named_by_the_worker_and_by_status(lab, deploy, cl
     without_task = lab.worker()
     wait_until(lambda: "do not know its task" in warnings(), "status names the unknown task", pause=0.5)
     assert without_task.stop() == 0
-    assert f"the schedule `{lab.queue}` is no longer in the code" in deploy(queue=lab.queue).text()
+    assert f"the schedule `{lab.queue}` is deleted" in deploy(queue=lab.queue).text()
+    with pytest.raises(NotFoundError):
+        lab.app.sync.schedules.get(lab.queue)
+
+
+def test_a_worker_exits_with_2_and_leaves_the_schedule_of_another_program(lab, cluster):
+    theirs = lab.app.sync.schedules.put(lab.queue, {"every": "300d", "task": {"queue": "theirs", "payload": 1}})
+    declared = json.dumps({"name": lab.queue, "queue": lab.queue, "every": "1h"})
+    environment = os.environ | {"QUORATE_URL": cluster.urls[0], "DECLARED": declared}
+    command = [sys.executable, *STARTS["forked"], "deployed:app"]
+    ended = subprocess.run(command, cwd=HERE, env=environment, capture_output=True, text=True, timeout=60)
+    assert (ended.returncode, "belongs to another program" in ended.stderr) == (2, True)
+    assert lab.app.sync.schedules.get(lab.queue) == theirs
     lab.app.sync.schedules.delete(lab.queue)

@@ -1,7 +1,8 @@
 """Remembers the declarations of tasks, so that a worker knows what a deploy has changed.
 
 Each module with tasks has a document. It has the queues, the rate and the schedules of each task, and the queues that
-the task had before. The module tells a task from one with the same name in another program.
+the task had before. The module tells a task from one with the same name in another program. Programs may also have
+modules with the same name, so a worker replaces or deletes a schedule only if `_is_own` finds that it is its own.
 """
 
 from __future__ import annotations
@@ -11,14 +12,16 @@ import contextlib
 import logging
 import sys
 import time
+import uuid
+from collections.abc import Collection
 from pathlib import Path
 from typing import Any, cast
 
-from typing_extensions import TypedDict
+from typing_extensions import NotRequired, TypedDict
 
 from ..app import Quorate
 from ..consumer import DECLARATIONS
-from ..errors import NotFoundError, VersionMismatchError
+from ..errors import DeclarationError, NotAllowedError, NotFoundError, VersionMismatchError
 from ..tasks.task import Task
 from ..values.keys import resource_name
 
@@ -35,53 +38,144 @@ class Declaration(TypedDict):
     schedules: list[str]
     former: dict[str, int]
     """Queues that it no longer names, each with the time of that change in seconds since the epoch."""
+    declared_in: NotRequired[dict[str, str]]
+    """The module that declares each schedule."""
+    program: NotRequired[str]
+    """A random id. The tasks of a module pass it on to the tasks that later deploys add."""
 
 
-async def register(app: Quorate) -> set[str]:
-    """Stores the declarations, and removes the rates that they no longer have. Returns the former queues."""
-    modules: dict[str, list[Task[..., Any, Any]]] = collections.defaultdict(list)
-    for task in app.functions.values():
-        modules[_module_of(task)].append(task)
+Tasks = list[Task[..., Any, Any]]
+Declarations = dict[str, Declaration]
+
+
+async def check_schedules(app: Quorate) -> None:
+    """Raises `DeclarationError` if a schedule of the app would replace that of another program."""
+    for name, schedule in app.declared_schedules.items():
+        # A token with scopes cannot change the schedules of other queues.
+        with contextlib.suppress(NotFoundError, NotAllowedError):
+            task, queue = await _target_of(app, name)
+            # The function may have moved to another module.
+            has_same_queue = queue == schedule.queue and (task in app.functions or _is_named_queue(app, queue))
+            if not (has_same_queue or await _has_declared(app, task, queue)):
+                raise DeclarationError(
+                    f"the schedule `{name}` belongs to another program, and sends `{task}` to the queue `{queue}`; "
+                    "give yours another name=, or delete that one"
+                )
+
+
+async def register(app: Quorate, only_queues: Collection[str] | None) -> set[str]:
+    """Stores the declarations, and removes the rates and schedules that they no longer have. Returns the former queues.
+
+    With `only_queues`, the schedules of other queues stay.
+    """
     former: set[str] = set()
-    for module, tasks in modules.items():
-        former |= await _register_module(app, resource_name(module), tasks)
+    for module, tasks in _modules(app).items():
+        former |= await _register_module(app, module, tasks, only_queues)
     return former - app.declared_queues()
 
 
-async def _register_module(app: Quorate, module: str, tasks: list[Task[..., Any, Any]]) -> set[str]:
+async def _register_module(app: Quorate, module: str, tasks: Tasks, only_queues: Collection[str] | None) -> set[str]:
     while True:
-        try:
-            found, version = await app.documents.get_with_version(DECLARATIONS, module)
-        except NotFoundError:
-            found, version = {}, 0
-        stored = cast("dict[str, Declaration]", found)
-        declared = {task.name: await _follow(app, task, stored.get(task.name)) for task in tasks}
+        stored, version = await _read(app, module)
+        program = min(_programs(tasks, stored), default=uuid.uuid4().hex)
+        declared = {task.name: await _follow(app, task, stored.get(task.name), program) for task in tasks}
+        changed = dict(declared)
+        for name, before in stored.items():
+            if before["schedules"] and _is_own(app, name, tasks, stored):
+                kept = await _delete_dropped(app, module, name, before, only_queues)
+                now = declared.get(name) or before | {"declared_in": {}}
+                modules = kept | now["declared_in"]
+                changed[name] = now | {"schedules": sorted(modules), "declared_in": modules}
         # Another worker may have started at the same time.
         with contextlib.suppress(VersionMismatchError):
-            if stored | declared != stored:
-                await app.documents.put(DECLARATIONS, module, cast(Any, stored | declared), if_version=version)
+            if stored | changed != stored:
+                document = cast(Any, stored | changed)
+                await app.documents.put(DECLARATIONS, resource_name(module), document, if_version=version)
             return {queue for declaration in declared.values() for queue in declaration["former"]}
 
 
-async def _follow(app: Quorate, task: Task[..., Any, Any], before: Declaration | None) -> Declaration:
-    """The present declaration of a task. It undoes what the one `before` has left in the cluster."""
-    bodies = {name: schedule.body["task"] for name, schedule in app.declared_schedules.items()}
-    schedules = {name: body["queue"] for name, body in bodies.items() if body["payload"]["task"] == task.name}
-    queues = [task.queue, *sorted(set(schedules.values()) - {task.queue})]
-    declaration = Declaration(queues=queues, rate=task.rate, schedules=sorted(schedules), former={})
+async def _follow(app: Quorate, task: Task[..., Any, Any], before: Declaration | None, program: str) -> Declaration:
+    """The present declaration of a task. It removes the rate that the one `before` has left in the cluster."""
+    schedules = {name: one for name, one in app.declared_schedules.items() if one.task_name == task.name}
+    queues = [task.queue, *sorted({one.queue for one in schedules.values()} - {task.queue})]
+    modules = {name: _module_name(one.module) for name, one in schedules.items()}
+    declaration = Declaration(
+        queues=queues, rate=task.rate, schedules=sorted(schedules), former={}, declared_in=modules, program=program
+    )
     if before is None:
         return declaration
     if before["rate"] is not None and task.queue not in app.rates and before["queues"][0] not in app.rates:
         await _remove_rate(app, before["queues"][0], before["rate"])
-    for name in before["schedules"]:
-        if name not in bodies and await _is_left_over(app, name, task.name):
-            declaration["schedules"].append(name)
-            log.warning("the schedule `%s` is no longer in the code, but runs until you delete it", name)
     now = int(time.time())
     for queue, since in (before["former"] | dict.fromkeys(before["queues"], now)).items():
         if queue not in queues and (now - since < FORMER_SECONDS or await _has_tasks(app, queue)):
             declaration["former"][queue] = since
     return declaration
+
+
+async def _delete_dropped(
+    app: Quorate, module: str, task: str, before: Declaration, only_queues: Collection[str] | None
+) -> dict[str, str]:
+    """Deletes the schedules of a task that have left the code. Returns those that stay, each with its module."""
+    kept = {}
+    for name in before["schedules"]:
+        if name in app.declared_schedules:
+            continue
+        declared_in = before.get("declared_in", {}).get(name, module)
+        try:
+            target, queue = await _target_of(app, name)
+            if target != task or not _has_queue(before, queue):
+                continue  # Somebody has replaced it.
+            if _is_imported(declared_in) and (only_queues is None or queue in only_queues):
+                await app.schedules.delete(name)
+                log.warning("the schedule `%s` is deleted, because it is no longer in the code", name)
+                continue
+        except NotFoundError:
+            continue
+        except NotAllowedError as error:
+            log.warning("the schedule `%s` is no longer in the code, but cannot be deleted: %s", name, error)
+        kept[name] = declared_in
+    return kept
+
+
+async def _has_declared(app: Quorate, task: str, queue: str) -> bool:
+    """True if an earlier version of this program had the task in this queue."""
+    for module, tasks in _modules(app).items():
+        stored, _ = await _read(app, module)
+        if task in stored and _has_queue(stored[task], queue) and _is_own(app, task, tasks, stored):
+            return True
+    return False
+
+
+def _is_own(app: Quorate, name: str, tasks: Tasks, stored: Declarations) -> bool:
+    """True if the module still has this stored task, or a task that stood beside it, or if the app has its queue."""
+    before = stored[name]
+    if any(task.name == name for task in tasks) or before.get("program") in _programs(tasks, stored):
+        return True
+    return any(_is_named_queue(app, queue) for queue in before["queues"])
+
+
+def _programs(tasks: Tasks, stored: Declarations) -> set[str]:
+    """The ids in the declarations whose task still has the same queue."""
+    unmoved = (stored[task.name] for task in tasks if task.name in stored and task.queue in stored[task.name]["queues"])
+    return {declaration["program"] for declaration in unmoved if "program" in declaration}
+
+
+def _is_named_queue(app: Quorate, queue: str) -> bool:
+    """Every program may have `default`, so that queue identifies none."""
+    return queue != "default" and queue in app.declared_queues()
+
+
+def _has_queue(declaration: Declaration, queue: str) -> bool:
+    return queue in declaration["queues"] or queue in declaration["former"]
+
+
+async def _read(app: Quorate, module: str) -> tuple[Declarations, int]:
+    try:
+        found, version = await app.documents.get_with_version(DECLARATIONS, resource_name(module))
+    except NotFoundError:
+        return {}, 0
+    return cast(Declarations, found), version
 
 
 async def _remove_rate(app: Quorate, queue: str, declared: float) -> None:
@@ -92,13 +186,11 @@ async def _remove_rate(app: Quorate, queue: str, declared: float) -> None:
         log.info("the queue `%s` has no rate any more, because no task declares one", queue)
 
 
-async def _is_left_over(app: Quorate, schedule: str, task_name: str) -> bool:
-    try:
-        found: Any = await app.schedules.get(schedule)
-    except NotFoundError:
-        return False
-    payload = found["task"]["payload"]
-    return isinstance(payload, dict) and payload.get("task") == task_name
+async def _target_of(app: Quorate, schedule: str) -> tuple[str, str]:
+    """The task and the queue of a stored schedule."""
+    task: Any = (await app.schedules.get(schedule))["task"]
+    payload = task["payload"]
+    return str(payload.get("task", payload) if isinstance(payload, dict) else payload), task["queue"]
 
 
 async def _has_tasks(app: Quorate, queue: str) -> bool:
@@ -106,7 +198,17 @@ async def _has_tasks(app: Quorate, queue: str) -> bool:
     return counts is None or counts["scheduled"] + counts["queued"] + counts["running"] > 0
 
 
-def _module_of(task: Task[..., Any, Any]) -> str:
-    if task.__module__ != "__main__":
-        return str(task.__module__)
-    return Path(getattr(sys.modules["__main__"], "__file__", "__main__")).stem
+def _modules(app: Quorate) -> dict[str, Tasks]:
+    modules: dict[str, Tasks] = collections.defaultdict(list)
+    for task in app.functions.values():
+        modules[_module_name(str(task.__module__))].append(task)
+    return modules
+
+
+def _is_imported(module: str) -> bool:
+    """A worker may import only a part of its program. It cannot tell what the other modules declare."""
+    return module in sys.modules or module == _module_name("__main__")
+
+
+def _module_name(module: str) -> str:
+    return Path(getattr(sys.modules[module], "__file__", module)).stem if module == "__main__" else module
