@@ -56,6 +56,10 @@ def test_the_decorator_refuses_what_the_cluster_refuses(app, options):
 
 def test_the_decorators_refuse_wrong_rates_and_schedules():
     app = Quorate("http://127.0.0.1:1")
+
+    def report():
+        pass
+
     for declare, word in [
         (app.task(name="report", rate="0.001/h"), "rate"),
         (app.task(name="report", rate="often"), "rate"),
@@ -67,7 +71,7 @@ def test_the_decorators_refuse_wrong_rates_and_schedules():
         (app.every("0 3 * * *", name="report", timezone="Europe/Atlantis"), "time zone"),
     ]:
         with pytest.raises((TypeError, ValueError), match=f"the task `report`: .*{word}"):
-            declare(lambda: None)
+            declare(report)
     assert (app.rates, app.declared_schedules) == ({}, {})
     assert app.task(name="other", retry_for=OSError)(lambda: None).retry_for == (OSError,)
 
