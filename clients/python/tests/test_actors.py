@@ -203,6 +203,7 @@ def test_a_state_is_upgraded_and_a_wrong_call_is_rejected(quorate_test, app):
             assert (problem["code"], "does not fit" in problem["error"]) == ("actor-rejected", True)
         with pytest.raises(TypeError, match="takes no messages"):
             Old.ref("a").call(Old._secret)
+        app.kinds.clear()
 
         @app.actor(name="counter", version=2)
         class New(Actor[dict]):

@@ -194,6 +194,7 @@ async def test_a_base_exception_fails_the_attempt(kind):
 
     for name in ("panic", "panic_async"):
         assert f"{kind.__name__}: out of bounds" in (await run(name)).error
+        del app.functions[name]
 
 
 async def test_an_error_keeps_its_causes_also_behind_a_huge_message():

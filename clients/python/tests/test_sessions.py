@@ -19,7 +19,8 @@ from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
 from conftest import HERE, STARTS, wait_until
 from quorate_client import Actor, Quorate
-from quorate_client.worker.placement import Placement, SharedSessionError
+from quorate_client.worker.placement import Placement
+from quorate_client.errors import DeclarationError
 
 
 @pytest.fixture
@@ -278,7 +279,7 @@ def test_code_that_would_wait_while_it_has_the_turn_is_refused():
         session.add(Cart.ref("a").call(Cart.add))
 
     for function in (waits_for_a_queue, waits_for_a_task, calls_an_actor):
-        with pytest.raises(SharedSessionError, match=f"`{function.__name__}` shares the database session `session`"):
+        with pytest.raises(DeclarationError, match=f"`{function.__name__}` shares the database session `session`"):
             Placement(app_with(function), can_isolate=function is waits_for_a_queue)
         assert function.__name__ in Placement(app_with(function, isolated=False), can_isolate=False).shared
 

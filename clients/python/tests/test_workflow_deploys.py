@@ -137,6 +137,8 @@ async def test_the_state_of_an_actor_fits_a_changed_class_or_blocks_it_with_the_
     app = Quorate("http://127.0.0.1:1")
 
     def release(kind, initial):
+        app.kinds.clear()
+
         @app.actor(name="account")
         class Account(Actor[kind]):
             def initial(self):

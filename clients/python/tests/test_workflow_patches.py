@@ -16,6 +16,7 @@ def app():
 
 def release(app, version, checked):
     """Version 2 has the patch, and version 3 has only its branch."""
+    app.kinds.clear()
 
     @app.workflow(version=version)
     async def fulfil(ctx):
@@ -68,6 +69,8 @@ async def test_a_patch_is_the_same_after_any_crash(app):
 
 
 def with_burst(app, has_patch, lines):
+    app.kinds.clear()
+
     @app.workflow
     async def payout(ctx):
         due = await ctx.now() + timedelta(days=1)

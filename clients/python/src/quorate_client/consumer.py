@@ -111,7 +111,6 @@ class Consumer:
         """The whole `Quorate` object."""
         self.name = name
         self.function = function
-        self.source = self.source_of(function)
         self.types = names(types)
         self.start = start
         self.include = include
@@ -140,11 +139,6 @@ class Consumer:
         self._reset_task: Task[[Job], Any, Any] | None = None
         if on_reset is not None:
             self._reset_task = declare(name=f"consumer.{name}:reset")(work)
-
-    @staticmethod
-    def source_of(function: Callable[..., Any]) -> str:
-        """It is the same if a module declares the function again."""
-        return f"{function.__module__}.{getattr(function, '__qualname__', type(function).__name__)}"
 
     async def _has_missed_changes(self, caller: Caller, cursor: str) -> bool:
         """True if the feed has got other parts before the first page. The word `oldest` gets no 410 after that."""

@@ -11,7 +11,7 @@ from ..transport.http import Caller, decode, encode, fresh_key
 from ..transport.outcome import Write
 from ..types import TaskInfo
 from ..values.envelopes import ValueCodec, each, sealed_call
-from . import unanswered
+from . import hooked, unanswered
 
 PREFIXES_MAX = 1000
 """Queues whose prefix for keys is remembered."""
@@ -29,7 +29,7 @@ async def enqueue(caller: Caller, task: bytes, key: str | None = None, *, queue:
     if caller.codec is not None:
         task = await _sealed(caller.codec, task)
     headers = {"idempotency-key": key or generated_key(caller, queue, 1)}
-    answer = await caller.request("POST", "/v1/tasks", content=task, headers=headers, queue=queue)
+    answer = await hooked.post(caller, "/v1/tasks", content=task, headers=headers, queue=queue)
     if queue and (queue in prefixes or len(prefixes) < PREFIXES_MAX):
         prefixes[queue] = answer.headers.get("idempotency-key-prefix", "")
     return cast(TaskInfo, answer.json())
@@ -78,7 +78,7 @@ async def enqueue_all(caller: Caller, tasks: Iterable[bytes], key: str | None) -
 async def _post_batch(caller: Caller, tasks: Sequence[bytes], key: str, queue: str) -> list[TaskInfo]:
     content = b'{"tasks":[' + b",".join(tasks) + b"]}"
     path, headers = "/v1/tasks/batch", {"idempotency-key": key}
-    answer = await caller.request("POST", path, content=content, headers=headers, queue=queue, in_parts=True)
+    answer = await hooked.post(caller, path, content=content, headers=headers, queue=queue, in_parts=True)
     return cast("list[TaskInfo]", answer.json()["tasks"])
 
 

@@ -11,12 +11,11 @@ import sys
 from collections.abc import Callable
 from typing import NoReturn
 
-from ..errors import QuorateError
+from ..errors import DeclarationError, QuorateError
 from ..values.spans import seconds
 from . import interpreter, logs
 from .launch import Launcher
 from .loading import load
-from .placement import SharedSessionError
 from .pool import BLOCKED_MIN, ISOLATED_MAX, Limits, Pool, SecondImportError
 from .worker import Worker
 
@@ -110,8 +109,8 @@ def supervise(options: argparse.Namespace) -> NoReturn:
                 "a second process cannot import the app, so all tasks run in this one, and a crash ends them all"
             )
             asyncio.run(run(new_worker()))
-    except SharedSessionError as error:
-        print(f"error: {error}", file=sys.stderr)
+    except DeclarationError as error:
+        sys.stderr.write(f"error: {error}\n")
         raise SystemExit(2) from error
     except (QuorateError, ValueError) as error:
         raise SystemExit(f"error: {error}") from error

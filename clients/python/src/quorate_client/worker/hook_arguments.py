@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from typing import Any
 
-from ..current.running import RunningTask
+from ..current.running import RunningTask, scheduled_time
 from ..errors import TaskFailedError
 from ..tasks.task import EndHook
 from ..transport.overload import outlasting_overload
@@ -23,7 +23,8 @@ async def hook_arguments(hook: EndHook[...], codec: ValueCodec | None, ended_id:
     # The task may have failed because its arguments do not fit. Then the hook gets their JSON.
     with contextlib.suppress(TypeError):
         args, kwargs = hook.of.parameters.load(args, kwargs)
-    task = RunningTask(ended_id, hook.of.name, ended["queue"], ended["attempts"], args, kwargs, call.get("trace", {}))
+    trace, scheduled_for = call.get("trace", {}), scheduled_time(ended.get("scheduled_for"))
+    task = RunningTask(ended_id, hook.of.name, ended["queue"], ended["attempts"], args, kwargs, trace, scheduled_for)
     if hook.takes == 1:
         return [task]
     if hook.status == "failed":

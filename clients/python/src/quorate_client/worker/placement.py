@@ -14,6 +14,7 @@ from contextlib import AbstractAsyncContextManager
 from typing import Any
 
 from ..app import Quorate
+from ..errors import DeclarationError
 from ..durable.kinds import Kind
 from ..tasks.task import Task
 from .sharing import Needs, needs_of, needs_of_kinds
@@ -21,15 +22,11 @@ from .sharing import Needs, needs_of, needs_of_kinds
 log = logging.getLogger("quorate.worker")
 
 
-class SharedSessionError(ValueError):
-    """Code with a database session can neither be isolated nor take turns."""
-
-
 class Placement:
     def __init__(self, app: Quorate, *, can_isolate: bool, has_processes: bool = True) -> None:
         """Without `can_isolate`, only `isolated=True` gets a process. Without `has_processes`, nothing does.
 
-        Raises `SharedSessionError`.
+        Raises `DeclarationError`.
         """
         self.shared = {name for name, function in app.functions.items() if function.isolated is False}
         """The functions that need the memory of other tasks."""
@@ -95,7 +92,7 @@ class Placement:
                 advice = "Open the session inside of the function, or set isolated="
             calls_actor = any(actor is not key and actor in self._taking_turns for actor in needs.actors)
             if needs.may_wait or calls_actor:
-                raise SharedSessionError(
+                raise DeclarationError(
                     f"`{name}` shares the database session `{needs.session}`, and may wait for other work, so it "
                     f"cannot run one at a time. {advice}"
                 )

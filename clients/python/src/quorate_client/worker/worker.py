@@ -27,7 +27,7 @@ from ..consumer import served_by
 from ..errors import ApiError, InvalidRequestError, QuorateError
 from ..tasks.names import find
 from ..transport.overload import outlasting_overload
-from . import declarations, former_queues, hook_names
+from . import declarations, former_queues, hook_names, lanes
 from .functions import Failed, HandedBack, Outcome
 from .lease_requests import LeaseRequests
 from .leased import Holdings, Leased
@@ -160,6 +160,8 @@ class Worker:
 
     async def register(self) -> None:
         """Puts the rates and schedules that the app declares into the cluster. `run` begins with this."""
+        with outlasting_overload():
+            await declarations.check_schedules(self.app)
         # `_follow_deploy` tries again, so a worker can start before its cluster.
         with contextlib.suppress(asyncio.TimeoutError):
             await asyncio.wait_for(self._register_declarations(), DECLARATIONS_SECONDS)
@@ -175,7 +177,8 @@ class Worker:
 
     async def _register_declarations(self) -> None:
         try:
-            self._former_queues = await declarations.register(self.app)
+            await lanes.check_all(self.app, self.kinds)
+            self._former_queues = await declarations.register(self.app, None if self._chooses_queues else self.queues)
         except QuorateError as error:
             # A token with the least rights does not get this one later.
             is_final = isinstance(error, ApiError) and error.code == "forbidden"
@@ -209,6 +212,7 @@ class Worker:
         """Leases tasks of one queue, or runs of one kind, when there is room for them."""
         lease = functools.partial(self._protocol.lease, queue, suffix=former_queues.SUFFIX if is_former else "")
         if of_runs:
+            await lanes.check_when_reachable(self.app, queue)
             lease = functools.partial(self._protocol.runs.lease, queue)
         is_only = len(self.queues) + len(self.kinds) == 1 and not is_former
         # If the worker is killed, a task that it has leased in advance loses an attempt. For some it is the last one.
