@@ -1,6 +1,6 @@
 //! Reads the values of entries and messages from the events of a run.
 
-use super::{Runs, lease::MESSAGE_OVERHEAD_BYTES, render};
+use super::{Runs, lease::MESSAGE_OVERHEAD_BYTES, render, timers::Fired};
 use crate::{
     json::JsonText,
     runs::{
@@ -19,7 +19,7 @@ use std::{collections::HashMap, sync::Arc};
 /// Wanted events that are at most this far apart are read together.
 const GAP_MAX: u64 = 4;
 /// Maximum number of events that are read at once for an inbox.
-const INBOX_STEP: usize = 32;
+pub(super) const INBOX_STEP: usize = 32;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum JournalPage {
@@ -32,6 +32,14 @@ pub enum JournalPage {
         input: Option<JsonText>,
         code_version: Option<u32>,
     },
+}
+
+/// The messages of one lease.
+#[derive(Default)]
+pub(super) struct Inbox {
+    pub messages: Vec<MessageView>,
+    /// The timer that has sent the first one.
+    pub fired: Option<Fired>,
 }
 
 /// The first entries that fit into `room`. It takes their size from `room`.
@@ -101,16 +109,13 @@ impl Runs {
         Ok(Some(values))
     }
 
-    /// The first waiting messages that fit into `room`, and at least one, unless the events are gone.
-    pub(super) async fn messages(
-        &self,
-        id: &str,
-        actor: &Actor,
-        room: &mut usize,
-    ) -> Result<Vec<MessageView>, Unavailable> {
-        let Some(mark) = actor.marks.front() else { return Ok(Vec::new()) };
+    /// The first waiting messages that fit into `room`, and at least one, unless the events are gone. They end before
+    /// the message of a timer, because one of them may remove that timer.
+    pub(super) async fn inbox(&self, id: &str, actor: &Actor, room: &mut usize) -> Result<Inbox, Unavailable> {
+        let mut inbox = Inbox::default();
+        let Some(mark) = actor.marks.front() else { return Ok(inbox) };
         let (last, mut from) = (actor.received.min(actor.done + TURN_MESSAGES_MAX as u64), mark.sequence);
-        let (mut next, mut messages) = (actor.done + 1, Vec::new());
+        let mut next = actor.done + 1;
         while next <= last {
             // Other events may be between the messages.
             let step =
@@ -118,24 +123,28 @@ impl Runs {
             let events = self.events(id, from, step.min(INBOX_STEP)).await?;
             let Some(read_to) = events.last().map(|recorded| recorded.sequence) else { break };
             for recorded in &events {
-                let Fact::Received { message, number, id: random, .. } = &recorded.event.fact else { continue };
+                let Fact::Received { message, number, id: random, timer, .. } = &recorded.event.fact else { continue };
                 let bytes = message.bytes() + MESSAGE_OVERHEAD_BYTES;
                 if *number < next {
                     continue;
                 }
-                if *number > next.min(last) || (bytes > *room && !messages.is_empty()) {
-                    return Ok(messages);
+                let must_be_first = bytes > *room || timer.is_some();
+                if *number > next.min(last) || (must_be_first && !inbox.messages.is_empty()) {
+                    return Ok(inbox);
+                }
+                if let Some(name) = timer {
+                    inbox.fired = Some(Fired { name: name.clone(), sequence: recorded.sequence });
                 }
                 (*room, next) = (room.saturating_sub(bytes), next + 1);
-                messages.push(MessageView::of(message, *number, *random));
+                inbox.messages.push(MessageView::of(message, *number, *random));
             }
             from = read_to + 1;
         }
-        Ok(messages)
+        Ok(inbox)
     }
 
     /// Up to `limit` events from number `first` on. This replica has applied the state that points to them.
-    async fn events(&self, id: &str, first: u64, limit: usize) -> Result<Vec<Recorded<Event>>, Unavailable> {
+    pub(super) async fn events(&self, id: &str, first: u64, limit: usize) -> Result<Vec<Recorded<Event>>, Unavailable> {
         let run = self.dispatcher.cluster()?.entity::<Run>(id);
         Box::pin(run.history(first - 1, limit, Consistency::Local)).await
     }

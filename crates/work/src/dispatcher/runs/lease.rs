@@ -22,6 +22,7 @@ use quorate_entity::Retry;
 use quorate_runtime::cluster::{OwnedShard, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// The size of a leased run without its values, at most.
 const RUN_OVERHEAD_BYTES: usize = 768;
@@ -36,6 +37,15 @@ pub struct LeasedRun {
     pub token: u64,
     /// A [`leased::LeasedRun`].
     pub json: JsonText,
+}
+
+/// The result of reading a leased run for its worker.
+enum Found {
+    Run(JsonText),
+    /// The run was deleted meanwhile.
+    Deleted,
+    /// The actor's first message came from a timer that it has withdrawn. The lease is over.
+    DroppedMessage,
 }
 
 impl Leasable for Run {
@@ -94,7 +104,21 @@ impl Leasable for Run {
 
 impl Runs {
     pub(super) async fn lease(&self, request: &LeaseRequest) -> Result<Vec<LeasedRun>, Refused> {
-        let (leases, _) = self.dispatcher.wait_for_leases(request, |_| self.try_lease(request)).await?;
+        let began = Instant::now();
+        let mut rest = request.clone();
+        loop {
+            let (leases, _) = self.dispatcher.wait_for_leases(&rest, |_| self.try_lease(request)).await?;
+            let (leased, has_dropped) = self.hand_out(leases).await?;
+            if !leased.is_empty() || !has_dropped {
+                return Ok(leased);
+            }
+            let waited_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+            rest.wait_ms = request.wait_ms.saturating_sub(waited_ms);
+        }
+    }
+
+    /// Returns the runs for the worker, and true if a lease has served only to drop the message of a timer.
+    async fn hand_out(&self, leases: Vec<(Arc<str>, Lease)>) -> Result<(Vec<LeasedRun>, bool), Unavailable> {
         let mut runs = Vec::with_capacity(leases.len());
         for (id, lease) in leases {
             // It may have been cancelled or deleted since.
@@ -104,14 +128,17 @@ impl Runs {
         }
         let reserved: usize = runs.iter().map(|(.., state)| fixed_bytes(state) + share_bytes(state)).sum();
         let (mut spare, mut leased) = (ANSWER_BYTES_MAX.saturating_sub(reserved), Vec::with_capacity(runs.len()));
+        let mut has_dropped = false;
         for (id, lease, state) in runs {
             let mut room = spare + share_bytes(&state);
-            if let Some(json) = self.for_worker(&id, &state, &lease, &mut room).await? {
-                leased.push(LeasedRun { id: id.to_string(), token: lease.token, json });
+            match self.for_worker(&id, &state, &lease, &mut room).await? {
+                Found::Run(json) => leased.push(LeasedRun { id: id.to_string(), token: lease.token, json }),
+                Found::DroppedMessage => has_dropped = true,
+                Found::Deleted => {}
             }
             spare = room;
         }
-        Ok(leased)
+        Ok((leased, has_dropped))
     }
 
     async fn try_lease(&self, request: &LeaseRequest) -> Result<Once<(Arc<str>, Lease)>, Refused> {
@@ -136,27 +163,27 @@ impl Runs {
         Ok(leases)
     }
 
-    /// Uses up to `room` for the journal or the messages. `None` if the run was deleted meanwhile.
-    async fn for_worker(
-        &self,
-        id: &str,
-        state: &State,
-        lease: &Lease,
-        room: &mut usize,
-    ) -> Result<Option<JsonText>, Unavailable> {
+    /// Uses up to `room` for the journal or the messages.
+    async fn for_worker(&self, id: &str, state: &State, lease: &Lease, room: &mut usize) -> Result<Found, Unavailable> {
         let mut run = leased::LeasedRun::of(id, state, lease, self.shard().now_ms());
         if let Some(workflow) = &state.workflow {
             let fitting = super::history::fitting(&workflow.entries, room);
-            let Some(journal) = self.entries(id, fitting).await? else { return Ok(None) };
+            let Some(journal) = self.entries(id, fitting).await? else { return Ok(Found::Deleted) };
             (run.has_more, run.journal) = (Some(fitting.len() < workflow.entries.len()), Some(journal));
         }
         if let Some(actor) = &state.actor {
-            match self.messages(id, actor, room).await? {
-                messages if messages.is_empty() => return Ok(None),
-                messages => run.messages = Some(messages),
+            let inbox = self.inbox(id, actor, room).await?;
+            if inbox.messages.is_empty() {
+                return Ok(Found::Deleted);
             }
+            if let Some(fired) = &inbox.fired
+                && Box::pin(self.drop_if_withdrawn(id, actor, lease, fired)).await?
+            {
+                return Ok(Found::DroppedMessage);
+            }
+            run.messages = Some(inbox.messages);
         }
-        render(&run).map(Some)
+        render(&run).map(Found::Run)
     }
 }
 

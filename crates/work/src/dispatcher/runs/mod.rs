@@ -9,6 +9,7 @@ mod commit;
 mod counts;
 mod history;
 mod lease;
+mod timers;
 mod watch;
 
 pub use ask::ask_once;

@@ -105,6 +105,40 @@ async fn timer_is_replaced_by_its_name_and_ends_with_the_actor() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn waiting_message_of_a_removed_or_replaced_timer_is_dropped() {
+    let (shop, hand) = start_with_clock().await;
+    let timer = |name: &str, after: &str| json!({"op": "timer", "name": name, "after": after, "method": name});
+    call(&shop, json!([])).await;
+    let mut run = take(&shop, "cart").await;
+    run.park(json!([turn(&run, json!(1)), timer("removed", "1h"), timer("replaced", "2h"), timer("kept", "3h")])).await;
+    call(&shop, json!([])).await;
+    hand.advance(3 * HOUR);
+    shop.wait_until(CART, "the timers fire", |actor| actor["waiting"] == 4).await;
+
+    let mut run = take(&shop, "cart").await;
+    assert_eq!(each(&run.run["messages"], "method"), json!(["add"]));
+    run.park(json!([turn(&run, json!(2)), {"op": "timer", "name": "removed"}, timer("replaced", "1h")])).await;
+    let mut run = take(&shop, "cart").await;
+    assert_eq!((each(&run.run["messages"], "method"), &run.run["state"]), (json!(["kept"]), &json!(2)));
+    run.park(json!([turn(&run, json!(3))])).await;
+    hand.advance(HOUR);
+    assert_eq!(each(&take(&shop, "cart").await.run["messages"], "method"), json!(["replaced"]));
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn timer_that_fires_during_the_deleting_turn_does_not_bring_the_actor_back() {
+    let shop = start(1).await;
+    call(&shop, json!([])).await;
+    let mut run = take(&shop, "cart").await;
+    run.record(json!([turn(&run, json!(1)), {"op": "timer", "name": "t", "after": "0s", "method": "t"}])).await;
+    assert_eq!(run.commit(json!([]), json!("delete")).await["status"], "queued");
+    assert!(lease_runs(&shop, json!({"kind": "cart", "wait": "200ms"})).await.is_empty());
+    shop.wait_until("/v1/actors/cart", "it is deleted", |page| items(&page["data"]).is_empty()).await;
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn blocked_actor_keeps_its_inbox_and_can_skip_a_message() {
     let shop = start(1).await;
     call(&shop, json!(["poison"])).await;
