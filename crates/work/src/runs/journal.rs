@@ -2,7 +2,7 @@
 
 use super::{
     Json,
-    limits::{ENTRIES_MAX, ENTRY_BYTES_MAX, JOURNAL_BYTES_MAX},
+    limits::{ENTRIES_MAX, ENTRY_BYTES_MAX, JOURNAL_BYTES_MAX, RESERVED_STEPS},
     messages::{Event, Fact, Parent, Start},
     output::Output,
     questions::Questions,
@@ -153,6 +153,11 @@ impl Entry {
         self.status == EntryStatus::Cancelled && self.stored.is_none()
     }
 
+    /// True if even a full journal has room for it.
+    pub fn is_reserved(&self) -> bool {
+        self.of == EntryType::Step && RESERVED_STEPS.contains(&&*self.name)
+    }
+
     /// The signal that has ended this wait.
     pub fn taken_signal(&self) -> Option<Unread> {
         let Source::Signal(name) = self.sources().get(self.winner?)? else { return None };
@@ -224,9 +229,15 @@ impl Workflow {
     }
 
     pub fn is_overfull(&self) -> bool {
-        self.entries.len() > ENTRIES_MAX
-            || self.entries.iter().map(Entry::value_bytes).sum::<usize>() > JOURNAL_BYTES_MAX
-            || self.entries.iter().map(Entry::bytes).sum::<usize>() + self.other_bytes() > ENTRY_BYTES_MAX
+        let mut count = 0;
+        let mut value_bytes = 0;
+        let mut state_bytes = self.other_bytes();
+        for entry in self.entries.iter().filter(|entry| !entry.is_reserved()) {
+            count += 1;
+            value_bytes += entry.value_bytes();
+            state_bytes += entry.bytes();
+        }
+        count > ENTRIES_MAX || value_bytes > JOURNAL_BYTES_MAX || state_bytes > ENTRY_BYTES_MAX
     }
 
     /// The size of the parts that share the entries' room in the state.

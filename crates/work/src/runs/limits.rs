@@ -14,6 +14,8 @@ pub const ENTRIES_MAX: usize = 1000;
 pub const JOURNAL_BYTES_MAX: usize = 8 << 20;
 /// Maximum size of the entries without their values. With the other limits, it keeps a state below `STATE_BYTES_MAX`.
 pub const ENTRY_BYTES_MAX: usize = 448 << 10;
+/// The names of the steps with which a worker undoes a workflow. They count towards no limit of the journal.
+pub const RESERVED_STEPS: [&str; 3] = ["quorate:journal full", "quorate:wait for children", "quorate:undo"];
 /// Maximum size of the values that a workflow emits between two restarts.
 pub const OUTPUT_BYTES_MAX: usize = 8 << 20;
 /// Maximum number of sources of one wait.

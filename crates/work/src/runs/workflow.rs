@@ -9,7 +9,7 @@ use super::{
     change::{Change, Outcome},
     commit::{Awaited, Label, Op, StepEnd, Then},
     journal::{Cancellation, Entry, EntryStatus, EntryType, Source, Stored, Workflow},
-    limits::{ENTRIES_MAX, INBOX_MAX},
+    limits::{ENTRIES_MAX, INBOX_MAX, RESERVED_STEPS},
     messages::{Command, Fact, Parent, Rejection, Reply, Signal, Start},
     state::{Phase, Status},
     text, unset,
@@ -90,10 +90,10 @@ impl Change<'_> {
     /// Returns `false` if the journal cannot take the ops. The change is useless then.
     pub(super) fn workflow_ops(&mut self, ops: Vec<Op>, trace: Option<Arc<str>>) -> Result<bool, Rejection> {
         let (trace, first_new) = (trace.or_else(|| self.workflow().trace.clone()), self.workflow().entries.len());
-        let records = ops.iter().any(|op| !matches!(op, Op::Progress(_) | Op::CancelChild { .. } | Op::Carry(_)));
+        let needs_room = ops.iter().any(needs_room);
         for op in ops {
             self.workflow_op(op, trace.as_ref())?;
-            if self.workflow().entries.len() > ENTRIES_MAX {
+            if self.workflow().entries.len() > ENTRIES_MAX + RESERVED_STEPS.len() {
                 return Ok(false);
             }
         }
@@ -101,7 +101,7 @@ impl Change<'_> {
         for index in first_new..self.workflow().entries.len() {
             self.end_wait_if_ready(index, self.context.now_ms);
         }
-        Ok(!records || !self.workflow().is_overfull())
+        Ok(!needs_room || !self.workflow().is_overfull())
     }
 
     /// Carries out a `then` that only workflows have.
@@ -359,12 +359,13 @@ impl Change<'_> {
         }
     }
 
-    /// Lets these entries meet the cancellation, if it is pending.
+    /// Lets these entries meet the cancellation, if it is pending. A reserved step goes on, because a full journal has no
+    /// room for another one in its place.
     fn cancel_open(&mut self, is_wanted: impl Fn(&Entry) -> bool) {
         if self.workflow().cancellation != Cancellation::Pending {
             return;
         }
-        for index in self.workflow().indexes(is_wanted) {
+        for index in self.workflow().indexes(|entry| is_wanted(entry) && !entry.is_reserved()) {
             self.withdraw_child(index);
             self.emit(Fact::Resolved {
                 index,
@@ -396,6 +397,15 @@ pub(super) fn fingerprint_of(input: &str) -> [u8; 16] {
     let mut long: Vec<&str> = numbers.filter(|number| number.len() > f64::DIGITS as usize).collect();
     long.sort_unstable();
     fingerprint("start", &long.join(" "), &parsed)
+}
+
+/// False for an op that a full journal takes.
+fn needs_room(op: &Op) -> bool {
+    match op {
+        Op::Progress(_) | Op::CancelChild { .. } | Op::Carry(_) => false,
+        Op::Step { label: Label { name, .. }, .. } | Op::Emit { step: name, .. } => !RESERVED_STEPS.contains(&&**name),
+        _ => true,
+    }
 }
 
 fn time_of(source: &Source) -> Option<u64> {

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 from ..durable.hashes import ArgumentsHash
 from ..durable.types import Entry
 from ..durable.values import digest
+from .full_journal import unshared
+from .markers import UNDO
 
 LABEL_BYTES_MAX = 110
 """A name has at most 128 bytes, with its counter."""
@@ -60,8 +62,12 @@ class Journal:
         """The entries that have an outcome, in the order in which they got it."""
         self.input: Any = None
         """The run's input. Like the values of entries, it shows the fields that classes had earlier."""
+        self.shared: Entry | None = None
+        """The `on_failure` function that the shared entry held when the journal was read."""
         self._positions: dict[int, str] = {}
         for entry in sorted(entries, key=lambda entry: entry.get("resolved", 0)):
+            if entry["name"] == UNDO:
+                entry = self.shared = unshared(entry)
             self.put(entry)
 
     def put(self, entry: Entry) -> None:
@@ -83,6 +89,13 @@ class Journal:
         if found.hash is not None and found.hash != asked.hash and not self._had(asked.hash, found.hash):
             raise MismatchError(f"the code asks for {_text(asked)} with other arguments than the journal has")
         return entry
+
+    def find_replaced(self, asked: Identity) -> Entry | None:
+        """The entry of an `on_failure` function that a later one has replaced in the shared entry."""
+        if self.shared is None or asked.position is None or asked.position >= self.shared["position"]:
+            return None
+        self.put(cast(Entry, {"name": asked.name, "position": asked.position, "type": "step", "status": "done"}))
+        return self.entries[asked.name]
 
     def _had(self, asked: str | None, recorded: str) -> bool:
         values = (self.input, *(entry.get("value") for entry in self.entries.values()))

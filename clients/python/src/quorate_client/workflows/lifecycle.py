@@ -16,6 +16,7 @@ from ..durable.types import Origin
 from .children import Children
 from .context import Restart, Workflow
 from .definition import WorkflowDef
+from .full_journal import FULL_ERROR, is_cancelled_when_full
 from .markers import CHILDREN
 from .operation import Stopped
 from .playback import Playback
@@ -49,6 +50,10 @@ async def _run(definition: WorkflowDef[..., Any], playback: Playback, context: W
     in_workflow.set(True)
     ending = await _call(definition, playback, context, data)
     playback.is_ending = True
+    if playback.overflow is not None and not playback.is_closed and playback.mismatch is None:
+        has_failed_before = ending.kind == "fail" and not playback.is_full
+        await playback.overflow.ended()
+        ending = ending if has_failed_before else _ending_of_full(playback)
     if ending.kind == "bug" or playback.is_closed or playback.mismatch is not None:
         return ending
     # A step that is under way is finished and recorded, before anything undoes it.
@@ -67,6 +72,12 @@ async def _run(definition: WorkflowDef[..., Any], playback: Playback, context: W
         while context._compensations:
             await _compensate(playback, context._compensations.pop())
     return ending
+
+
+def _ending_of_full(playback: Playback) -> Ending:
+    if is_cancelled_when_full(playback.journal.entries):
+        return Ending("cancelled", Cancelled(FULL_ERROR))
+    return Ending("fail", Fail(FULL_ERROR))
 
 
 def _is_not_stored(error: BaseException) -> bool:
@@ -89,7 +100,7 @@ def _unseen_failure(playback: Playback) -> Ending | None:
 
 async def _stop_children(definition: WorkflowDef[..., Any], playback: Playback, context: Workflow) -> None:
     """Returns when no child can take effect any more."""
-    names = context._children
+    names = [name for name in context._children if not playback.is_full or name in playback.journal.entries]
     # Earlier releases began an undo without this step.
     if not names or (playback.unasked and CHILDREN not in playback.journal.entries):
         return

@@ -12,6 +12,12 @@ STOP = f"{PREFIX}stop"
 CHILDREN = f"{PREFIX}wait for children"
 """The step before the `on_failure` functions."""
 
+FULL = f"{PREFIX}journal full"
+"""A step whose outcome stops a function that has asked for more operations than its journal takes."""
+
+UNDO = f"{PREFIX}undo"
+"""The step that the `on_failure` functions share when the journal has no room for them."""
+
 PATCH = f"{PREFIX}patch "
 """Followed by the name of a patch that the run has got. Its value is the version of the code."""
 

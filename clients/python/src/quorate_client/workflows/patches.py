@@ -17,7 +17,9 @@ class Patch:
     def __init__(self, playback: Playback, name: str, version: int) -> None:
         playback.check_open()
         marker = PATCH + fitting_label(name)
-        is_applied = marker in playback.journal.entries or not playback.was_here
+        # A run that its full journal has stopped records no new marker, and must take the same path in each pass.
+        is_new_place = not playback.was_here and playback.overflow is None
+        is_applied = marker in playback.journal.entries or is_new_place
         self._marker = playback.mark(marker, {"op": "step", "value": version}, lambda _: None) if is_applied else None
 
     def __await__(self) -> Generator[Any, None, bool]:

@@ -24,7 +24,7 @@ from ..durable.values import time_of
 from ..values.spans import time_text
 from .journal import Identity, Journal, MismatchError, Names, entry_type
 from .loop import Closed, WorkflowLoop, present_site
-from .markers import CHILDREN, STOP, is_marker
+from .markers import CHILDREN, FULL, STOP, is_marker
 from .operation import Operation, Stopped, is_cancellation
 from .sites import Site
 from .steps import Step, running_step
@@ -57,6 +57,8 @@ class Playback:
         self.has_undo = False
         self.is_ending = False
         """True once the function has ended. Asyncio tasks that it has left behind start nothing new."""
+        self.is_full = False
+        """True once the function was stopped because of its full journal."""
         self.is_closed = False
         self.delivered = 0
         """The number of outcomes that the function has got."""
@@ -70,6 +72,8 @@ class Playback:
         self._cancellation = _Cancellation()
         if (stop := journal.entries.get(STOP)) is not None:
             self._stop_at(time_of(stop["any"][0]["until"]))
+        self.overflow = self.mark(FULL, {"op": "step"}, lambda _: None) if FULL in journal.entries else None
+        """Its outcome stops the function at the same place in each pass."""
 
     @property
     def was_here(self) -> bool:
@@ -122,8 +126,10 @@ class Playback:
             entry = self.journal.find(identity)
         except MismatchError as error:
             self.loop.block(str(error))
-        if entry is None and self.is_ending and not is_main:
-            raise Closed
+        if entry is None and self.is_ending:
+            if not is_main:
+                raise Closed
+            entry = self.journal.find_replaced(identity)
         self._unasked.pop(identity.name, None)
         self._has_found_entry |= entry is not None
         operation = self._add(Operation(identity, work, read), entry)
@@ -141,6 +147,8 @@ class Playback:
             raise RuntimeError("a step cannot use the context of its workflow, because a replay does not run the step")
         if self.is_closed or self.mismatch is not None:
             raise Closed
+        if self.is_full and not self.is_ending:
+            raise Stopped("the journal is full")
 
     def note(self, key: str, op: dict[str, Any]) -> None:
         if not self.is_closed:
@@ -148,6 +156,8 @@ class Playback:
             self.changed()
 
     def cancel_child(self, name: str) -> None:
+        if self.is_full and name not in self.journal.entries:
+            return
         if name not in self.journal.ranks or is_cancellation(self.journal.entries[name]):
             self.note(f"cancel {name}", {"op": "cancel", "child": name})
 
@@ -208,6 +218,22 @@ class Playback:
         if not is_marker(entry):
             self.usage.add(entry)
         self.unresolved.pop(name).resolve(entry)
+        if name == FULL:
+            self._give_up()
+
+    def _give_up(self) -> None:
+        """Stops the function, and forgets all operations that would need a further record."""
+        self.is_full = True
+        self.fresh.clear()
+        self.notes.clear()
+        for name, operation in list(self.unresolved.items()):
+            operation.stop()
+            is_open_step = isinstance(operation.work, Step) and name not in self.journal.ranks
+            if is_open_step or name not in self.journal.entries:
+                del self.unresolved[name]
+        # It may be waiting for something other than an operation, such as a queue that its asyncio tasks fill.
+        if self.main is not None and not self.is_ending:
+            self.main.cancel()
 
     def _check_waits(self) -> None:
         """Called when the function has got all its outcomes, and has not ended."""

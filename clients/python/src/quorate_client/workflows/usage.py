@@ -32,6 +32,9 @@ class Usage:
         self._bytes += count * PIECE_BYTES
 
     def is_high(self) -> bool:
+        return self.has_many_bytes() or self._entries >= RESTART_ENTRIES
+
+    def has_many_bytes(self) -> bool:
         while self._uncounted:
             entry = self._uncounted.pop()
             # The cluster keeps the text of a rejection as a value.
@@ -39,4 +42,4 @@ class Usage:
             self._entries += 1
             self._bytes += len(encode(data))
             self.add_pieces(data)
-        return self._entries >= RESTART_ENTRIES or self._bytes >= RESTART_BYTES
+        return self._bytes >= RESTART_BYTES

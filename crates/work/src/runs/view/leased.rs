@@ -63,6 +63,10 @@ pub struct LeasedRun {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub is_child: Option<bool>,
+    /// Of a workflow: true if its last lease has ended with `journal-full`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub journal_full: Option<bool>,
     /// Of a workflow.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -168,6 +172,7 @@ impl LeasedRun {
             cancel_pending: workflow.map(|workflow| workflow.cancellation == Cancellation::Pending),
             deadline_at: workflow.and_then(|workflow| workflow.deadline_ms).map(rfc3339),
             is_child: workflow.and_then(|workflow| workflow.parent.as_ref()?.name.as_ref()).map(|_| true),
+            journal_full: state.closed.as_ref().filter(|closed| closed.is_refused).map(|_| true),
             journal: None,
             has_more: None,
             state: state.actor.as_ref().map(|actor| shown(&actor.state.clone().unwrap_or_else(null))),

@@ -110,6 +110,24 @@ async fn journal_with_too_many_entries_blocks_its_workflow() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn full_journal_takes_the_reserved_steps_and_no_cancellation_closes_them() {
+    let shop = start(1).await;
+    let mut run = begin(&shop).await;
+    assert!(run.run.get("journal_full").is_none());
+    run.record(many(1000, |n| step(&n.to_string(), json!(1)))).await;
+    assert!(run.refusal(json!([step("quorate:other", json!(1))])).await.starts_with("journal-full"));
+    post(&shop, &format!("{FLOW}/resume"), json!({})).await.is(200);
+    let mut run = take(&shop, "flow").await;
+    assert_eq!(run.run["journal_full"], true);
+    run.record(json!([step("quorate:journal full", json!(1)), step("quorate:wait for children", json!(1))])).await;
+    let undo = json!({"op": "step", "name": "quorate:undo", "error": "down", "retry_in": "1h"});
+    assert_eq!(run.park(json!([{"op": "emit", "name": "quorate:undo", "values": [1]}, undo])).await, "waiting");
+    assert_eq!(post(&shop, &format!("{FLOW}/cancel"), json!({})).await.is(202).body["status"], "waiting");
+    assert_eq!(read(&shop, FLOW).await["entries"], 1003);
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn child_with_the_longest_id_ends_with_a_journal_full_of_open_children() {
     let (shop, kind) = (start(1).await, "k".repeat(64));
     let longest = json!({"op": "child", "name": "a", "workflow": {"kind": kind, "key": "k".repeat(180)}});

@@ -26,8 +26,9 @@ from ...values.envelopes import CodecError, each
 from ...values.spans import span_text
 from ...workflows import lifecycle
 from ...workflows.definition import WorkflowDef
+from ...workflows.full_journal import ENTRIES_MAX, FULL_ERROR, stop_op, unshared
 from ...workflows.journal import Journal
-from ...workflows.markers import PATCH, PREFIX, STOP
+from ...workflows.markers import FULL, PATCH, PREFIX, STOP
 from ...workflows.operation import Operation
 from ...workflows.patches import patched_version
 from ...workflows.playback import Playback
@@ -40,15 +41,13 @@ from .packing import Packing
 from .protocol import HAND_BACK_SECONDS
 from .records import changed_entries, then_of
 from .steps import Steps, was_begun
+from .undo import SharedUndo, is_undo
 from .wakeup import Wakeup
 
 log = logging.getLogger("quorate.worker")
 
 NEWS_SECONDS = 0.5
 """While a step runs beside an open wait, the worker asks this often if the wait is over."""
-
-ENTRIES_MAX = 1000
-"""The cluster's limit. The worker checks it first, so that no step runs whose result could not be recorded."""
 
 REPLAYED_ENTRIES = 100
 """With `replays`, a longer journal is replayed only once for each so many entries."""
@@ -75,8 +74,11 @@ class Execution:
         self._wakeup = Wakeup()
         self._leased_at = time_of(run.payload["now"]), time.monotonic()
         self._is_cancel_pending: bool = run.payload["cancel_pending"]
+        self._is_cancel_requested: bool = run.payload["cancel_requested"]
         self._has_more_news = False
         self._block: str | None = None
+        self._is_full = False
+        """True if the function is to be stopped, because its operations do not fit into the journal."""
         self._cache = cache or RunCache()
         self._caller = self._cache.caller_for(run, definition.app.caller)
         self._packing = Packing(self._caller, run.queue, self._key)
@@ -106,7 +108,12 @@ class Execution:
             log.warning("%s is left to other workers, because it has a patch of version %s", self._run.id, version)
             await self._lease.commit([], {"release": {"delay": span_text(HAND_BACK_SECONDS)}})
             return
+        was_refused = self._run.payload.get("journal_full", False)
+        if was_refused and self._run.payload["cancel_requested"] and all(one["name"] != FULL for one in entries):
+            await self._lease.commit([stop_op(is_cancelled=True)], {"release": {}})
+            return
         await self._packing.load(entries)
+        self._undo = SharedUndo(self._packing.journal, was_refused=was_refused)
         if not await self._receive_input():
             return
         if isinstance(self._caller.codec, RetryingCodec):
@@ -153,8 +160,13 @@ class Execution:
         has_bug = self._main.done() and (self._main.cancelled() or self._main.result().kind == "bug")
         if playback.mismatch or self._block or self._steps.block or has_bug or self._steps.is_draining:
             return
-        if playback.fresh and playback.size > ENTRIES_MAX:
-            self._block = f"the journal is full (journal-full): it takes {ENTRIES_MAX} entries; use restart or children"
+        if self._is_full:
+            return
+        if not all(map(is_undo, playback.fresh)) and playback.size > ENTRIES_MAX:
+            # A run that has ignored `should_restart` is kept, because new code can still restart it.
+            is_fan_out = not playback.usage.is_high()
+            self._is_full = self._is_cancel_requested or (playback.has_undo and is_fan_out)
+            self._block = None if self._is_full else FULL_ERROR
             return
         fresh, playback.fresh, is_stopping = playback.fresh, [], playback.is_stopping
         for operation in fresh:
@@ -167,7 +179,8 @@ class Execution:
             playback.notes.clear()
 
     def _start(self, operation: Operation[Any], entry: Entry | None) -> None:
-        if self._meets_cancellation(operation, entry):
+        is_shared = self._undo.takes(operation, self._playback)
+        if not is_shared and self._meets_cancellation(operation, entry):
             self._is_cancel_pending = False
             op = operation.op(cancelled=True)
             self._started.append({name: op[name] for name in op.keys() - {"value", "error"}})
@@ -189,7 +202,8 @@ class Execution:
         """Ops that come while a codec works go into the next commit. A step that streams would delay this one."""
         finished, self._steps.finished = self._steps.finished, []
         started, self._started = self._started, []
-        self._finished += self._packing.ops
+        # A full journal cannot take the copies of a child's pieces.
+        self._finished += [] if self._undo.is_journal_full else self._packing.ops
         self._packing.ops = []
         for ops in await each(lambda _, op: self._packed([op]), self._caller.codec, finished):
             self._finished += ops
@@ -216,7 +230,7 @@ class Execution:
         if then != "continue":
             self._playback.close()
         try:
-            answer = await self._lease.commit(ops, then)
+            answer = await self._lease.commit(self._undo.stored(ops), then)
         except RefusedError as error:
             if self._block is not None or (then == "continue" and not ops):
                 await self._lease.commit([], {"block": shortened(self._block or str(error))})
@@ -234,7 +248,8 @@ class Execution:
         return True
 
     async def _learn(self, ops: list[dict[str, Any]], answer: Answer) -> None:
-        ops, news = self._unlearned + ops, answer["news"]
+        ops, news = self._unlearned + ops, [unshared(entry) for entry in answer["news"]]
+        self._is_cancel_requested = answer["cancel_requested"]
         self._has_more_news = answer["has_more"]
         if ops and self._has_more_news and not {op.get("name") for op in ops} & {entry["name"] for entry in news}:
             self._unlearned, ops = ops, []
@@ -289,6 +304,8 @@ class Execution:
         is_draining = self._steps.is_draining
         if reason := self._playback.mismatch or self._block or self._steps.block:
             return self._blocked(reason)
+        if self._is_full:
+            return await self._stop_when_full()
         if ending is None or (is_draining and (self._playback.fresh or self._steps.has_skipped)):
             return {"release": {}} if is_draining and not self._watches_strays() else "continue"
         place = f"has failed with {ending.value!r}" if ending.kind == "fail" else "has ended"
@@ -301,7 +318,16 @@ class Execution:
                 ops, self._then = await self._packing.packed_then(then_of(self._definition, self._run, ending))
             except (CodecError, LargeValueError) as error:
                 return self._blocked(f"{NOT_STORED}: {error}")
-            self._ops += ops
+            self._ops += ops + self._undo.closing_ops()
+        return self._then
+
+    async def _stop_when_full(self) -> Any:
+        """The next lease finds the marker in the journal. It then stops the function, and undoes the run."""
+        if self._watches_strays() and not await self._steps.strays_have_ended():
+            return self._blocked(self._steps.stray_reason())
+        if self._then is None:
+            self._ops.append(stop_op(is_cancelled=self._is_cancel_requested))
+            self._then = {"release": {}}
         return self._then
 
     def _blocked(self, reason: str) -> Any:

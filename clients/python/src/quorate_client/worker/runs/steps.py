@@ -134,6 +134,9 @@ class Steps:
             data, pieces = await packed(caller, f"the result of `{name}`", attempted.fields["value"])
         except (CodecError, LargeValueError) as error:
             return not_stored(step, f"{NOT_STORED}: {error}", is_too_large=isinstance(error, LargeValueError))
+        if pieces and step.is_compensation:
+            # Nobody reads this result, and its pieces could fill the journal.
+            return Attempted({"value": None})
         return Attempted({"value": data, PIECES: pieces})
 
     def _add(self, op: dict[str, Any]) -> None:
