@@ -8,6 +8,7 @@ import uuid
 
 import pytest
 
+from conftest import wait_until
 from quorate_client import Quorate
 from quorate_client.worker import Worker
 from single_node import node
@@ -73,6 +74,21 @@ async def test_an_outage_longer_than_the_lease_costs_no_task_an_attempt(tmp_path
             app.caller.timeout = 60.0
             assert [await outcome(app, result) for result in results] == [("succeeded", 1)] * 3
             assert starts.empty()
+
+
+async def test_a_worker_with_a_schedule_waits_for_its_cluster(tmp_path, caplog):
+    with node(tmp_path) as first:
+        app, has_run = Quorate(f"http://{first.address}", timeout=0.5), asyncio.Event()
+
+        @app.every("1s")
+        async def tick():
+            has_run.set()
+
+        first.process.kill()
+        async with serving(app):
+            await asyncio.to_thread(wait_until, lambda: "waits for the cluster" in caplog.text, "the worker warns")
+            with first.again():
+                await asyncio.wait_for(has_run.wait(), 60)
 
 
 async def test_a_worker_that_is_cut_off_stops_before_its_successor_starts(cluster):

@@ -19,8 +19,8 @@ from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
 from conftest import HERE, STARTS, wait_until
 from quorate_client import Actor, Quorate
-from quorate_client.worker.placement import Placement
 from quorate_client.errors import DeclarationError
+from quorate_client.worker.placement import Placement
 
 
 @pytest.fixture

@@ -139,6 +139,7 @@ class Consumer:
         self._reset_task: Task[[Job], Any, Any] | None = None
         if on_reset is not None:
             self._reset_task = declare(name=f"consumer.{name}:reset")(work)
+            self._reset_task.origin = None  # The name of the consumer is checked in its place.
 
     async def _has_missed_changes(self, caller: Caller, cursor: str) -> bool:
         """True if the feed has got other parts before the first page. The word `oldest` gets no 410 after that."""

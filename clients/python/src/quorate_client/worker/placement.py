@@ -14,8 +14,8 @@ from contextlib import AbstractAsyncContextManager
 from typing import Any
 
 from ..app import Quorate
-from ..errors import DeclarationError
 from ..durable.kinds import Kind
+from ..errors import DeclarationError
 from ..tasks.task import Task
 from .sharing import Needs, needs_of, needs_of_kinds
 

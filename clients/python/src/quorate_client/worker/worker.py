@@ -24,7 +24,14 @@ from typing import Any
 
 from ..app import Quorate
 from ..consumer import served_by
-from ..errors import ApiError, InvalidRequestError, QuorateError
+from ..errors import (
+    ApiError,
+    InvalidRequestError,
+    NodesUnreachableError,
+    OutcomeUnknownError,
+    QuorateError,
+    UnavailableError,
+)
 from ..tasks.names import find
 from ..transport.overload import outlasting_overload
 from . import declarations, former_queues, hook_names, lanes
@@ -127,7 +134,7 @@ class Worker:
     async def run(self) -> None:
         """Runs tasks until `stop` is called."""
         self._loop = asyncio.get_running_loop()
-        await self.register()
+        await self._register_when_reachable()
         await self._runner.start()
         log.info("%s serves %s, %s tasks at a time", self.name, ", ".join(self.queues + self.kinds), self.concurrency)
         leases = Leases(self._protocol, self._holdings, self._lost)
@@ -174,6 +181,14 @@ class Worker:
                 await _log_refusal(f"the schedule `{name}`", self.app.schedules.put(name, body))
             for consumer in served_by(self.app, self.queues):
                 await consumer.register()
+
+    async def _register_when_reachable(self) -> None:
+        while not self._stop.is_set():
+            try:
+                return await self.register()
+            except (NodesUnreachableError, OutcomeUnknownError, UnavailableError) as error:
+                log.warning("%s waits for the cluster: %s", self.name, error)
+                await asyncio.sleep(1.0)
 
     async def _register_declarations(self) -> None:
         try:

@@ -12,7 +12,7 @@ from ...transport.http import Caller, decode, encode
 from ...transport.outcome import Write
 from ...transport.overload import OVERLOAD_SECONDS
 from ...transport.retries import Retries
-from ..leased import Leased
+from ..leased import OUTAGE_SECONDS, Leased
 
 Answer = dict[str, Any]
 
@@ -43,7 +43,7 @@ class Commits:
     async def send(self, kind: str, commit: dict[str, Any]) -> Answer:
         """Repeats the commit while its shard is unavailable. The cluster takes each number once."""
         content = encode(commit)
-        retries = commit_retries(self._caller.timeout)
+        retries = commit_retries(OUTAGE_SECONDS)
         with Write(None) as write:
             while True:
                 try:
@@ -88,7 +88,7 @@ class Lease:
 async def post(caller: Caller, kind: str, commits: list[bytes], timeout: float | None = None) -> list[Answer]:
     content = b'{"commits":[' + b",".join(commits) + b"]}"
     response = await caller.request(
-        "POST", "/v1/runs/commit", content=content, timeout=timeout, queue=kind, holds_lease=True
+        "POST", "/v1/runs/commit", content=content, timeout=timeout or OUTAGE_SECONDS, queue=kind, holds_lease=True
     )
     answers: list[Answer] = decode(response.content)["results"]
     return answers
