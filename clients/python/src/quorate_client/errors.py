@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 import httpx
 
-from .transport.retry_after import retry_after
+from .values.retry_after import retry_after
 from .values.spans import Span, time_left, time_text
 
 if TYPE_CHECKING:
