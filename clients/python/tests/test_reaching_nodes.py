@@ -14,7 +14,7 @@ import pytest
 from conftest import wait_until
 from quorate_client import ApiError, NodesUnreachableError, OutcomeUnknownError, Quorate, UnavailableError
 from quorate_client.transport import http as transport
-from quorate_client.transport.retry_after import retry_after
+from quorate_client.values.retry_after import retry_after
 from quorate_client.worker import Worker
 
 
