@@ -1,5 +1,6 @@
 """An app for the clients of several releases. As a script, it calls the workers that its arguments name."""
 
+import functools
 import json
 import os
 import sys
@@ -37,6 +38,7 @@ def example(model):
     return Tagged(customer="ada", unit=Site()) if model is Tagged else model(customer="ada")
 
 
+@functools.cache
 def declare(app, name, model):
     def echo(plan: model) -> model:
         return plan

@@ -37,8 +37,8 @@ async def test_waiting_tasks_start_by_priority_whichever_queue_they_are_in(app):
         results.append(await send(second, 9))
         for result in results:
             await result.get(timeout=60)
-    # The worker leases one task of each queue before it knows their priorities.
-    assert 0 not in started[2:-2], started
+    # The first task starts before the worker has heard of the other queue.
+    assert 0 not in started[1:-2], started
     assert 5 in started[started.index(9) :], started
     assert [(await app.tasks.get(result.id))["attempts"] for result in results] == [1] * len(results)
 

@@ -38,13 +38,13 @@ async fn reads_and_lists_show_tasks_as_they_are_now() {
     hand.advance(HOUR);
     for query in ["", "?consistency=local"] {
         let read = async |id: &str| shop.get(&format!("/v1/tasks/{id}{query}")).await_answer().await;
-        assert_eq!(read(&running).await.is(200).text("status"), "queued");
+        assert_eq!(read(&running).await.is(200).text("status"), "running", "only the dispatcher ends a lease");
         assert_eq!(read(&late).await.is(200).text("status"), "failed");
         read(&ended[0]).await.is(404);
     }
     assert_eq!(listed(&shop, "/v1/tasks?limit=1", "payload").await, json!([["late"], true]));
-    assert_eq!(listed(&shop, "/v1/tasks?limit=2", "status").await, json!([["failed", "queued"], false]));
-    assert_eq!(listed(&shop, "/v1/tasks?status=running", "id").await, json!([[], false]));
+    assert_eq!(listed(&shop, "/v1/tasks?limit=2", "status").await, json!([["failed", "running"], false]));
+    assert_eq!(listed(&shop, "/v1/tasks?status=queued", "id").await, json!([[], false]));
     shop.stop().await;
 }
 

@@ -43,7 +43,9 @@ class Libraries:
 
 
 def extern_arguments(crates: dict[str, Path]) -> list[str]:
-    folders = {file.parent for file in crates.values()}
+    # Each build has a folder BUILDS/PACKAGE/HASH/out, and rustc needs those of all indirect dependencies.
+    builds = {file.parents[3] for file in crates.values() if file.parent.name == "out"}
+    folders = {file.parent for file in crates.values()} | {out for folder in builds for out in folder.glob("*/*/out")}
     return [*(f"-Ldependency={folder}" for folder in folders), *(f"--extern={n}={file}" for n, file in crates.items())]
 
 

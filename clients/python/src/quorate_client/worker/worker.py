@@ -241,9 +241,8 @@ class Worker:
             # Workflows and actors have no priority, and never wait for a queue that has one.
             while (pause := None if of_runs else priorities.pause(queue)) or (room := self._room(in_advance)) <= 0:
                 await self._holdings.wait_for_change(pause or None)
-            is_look = pause is not None
             # While it waits for one queue, the room may be needed for another.
-            max_tasks = room if (has_more or is_only) and not is_look else 1
+            max_tasks = room if (has_more or is_only) and pause is None else 1
             wait = WAIT if is_only or not has_more else 0.0 if priorities.holds_up_others(queue) else BUSY_WAIT
             try:
                 request = functools.partial(lease, max_tasks=max_tasks, wait=wait)
@@ -255,7 +254,7 @@ class Worker:
                 continue
             has_more = bool(tasks)
             if not of_runs and not is_only:
-                tasks = self._rank(queue, tasks, asked=max_tasks, is_look=is_look)
+                tasks = self._rank(queue, tasks, asked=max_tasks)
             known = [task for task in tasks if self._admit(task)]
             if tasks:
                 in_advance = may_repeat and (of_runs or all(task.attempt != task.attempts_max for task in tasks))
@@ -265,13 +264,13 @@ class Worker:
             if tasks and not known:
                 await asyncio.sleep(UNKNOWN_PAUSE)
 
-    def _rank(self, queue: str, tasks: list[Leased], *, asked: int, is_look: bool) -> list[Leased]:
-        """Notes the priorities of a lease, and returns its tasks. A look releases a task that must wait for others."""
+    def _rank(self, queue: str, tasks: list[Leased], *, asked: int) -> list[Leased]:
+        """Notes the priorities of a lease, and returns its tasks. It releases a single one that must wait."""
         held_up_others = self._priorities.holds_up_others(queue)
         self._priorities.leased(queue, tasks, asked)
         if held_up_others:
             self._holdings.notify()
-        if is_look and self._priorities.pause(queue) is not None:
+        if asked == 1 and self._priorities.pause(queue) is not None:
             self._reports.release(tasks.pop())
         return tasks
 
