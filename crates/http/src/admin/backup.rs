@@ -78,7 +78,7 @@ fn file_response(file: impl Stream<Item = Result<Bytes, BrokenOff>> + Send + 'st
         Ok(bytes) => Ok(Frame::data(bytes)),
         Err(error) => {
             tracing::warn!(%error, "a backup failed");
-            match HeaderValue::from_str(&error.detail) {
+            match HeaderValue::from_bytes(error.detail.as_bytes()) {
                 Ok(cause) if accepts_trailers => {
                     Ok(Frame::trailers(HeaderMap::from_iter([(HeaderName::from_static(ERROR_TRAILER), cause)])))
                 }

@@ -130,7 +130,7 @@ pub(crate) fn formatted(text: fmt::Arguments<'_>) -> Option<HeaderValue> {
     let mut free = &mut buffer[..];
     match free.write_fmt(text).map(|()| free.len()) {
         Ok(unused) => HeaderValue::from_bytes(&buffer[..buffer.len() - unused]).ok(),
-        Err(_) => HeaderValue::from_str(&text.to_string()).ok(),
+        Err(_) => HeaderValue::from_bytes(text.to_string().as_bytes()).ok(),
     }
 }
 

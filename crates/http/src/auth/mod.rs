@@ -301,7 +301,8 @@ mod tests {
     }
 
     fn headers(values: &[&str]) -> HeaderMap {
-        let one = |value: &&str| (header::AUTHORIZATION, HeaderValue::from_str(value).expect("a header value"));
+        let one =
+            |value: &&str| (header::AUTHORIZATION, HeaderValue::from_bytes(value.as_bytes()).expect("a header value"));
         values.iter().map(one).collect()
     }
 

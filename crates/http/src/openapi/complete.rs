@@ -39,6 +39,7 @@ const METHODS: [&str; 5] = ["get", "put", "post", "patch", "delete"];
 
 /// Completes the description that the macros made.
 pub fn complete(mut document: Value) -> Value {
+    super::flatten::merge_annotations(&mut document);
     let paths = document.get_mut("paths").and_then(Value::as_object_mut).into_iter().flatten();
     for (path, operations) in paths {
         let operations = operations.as_object_mut().into_iter().flatten();
@@ -71,7 +72,6 @@ fn complete_schemas(schemas: &mut Value) {
         }
         let properties = schema.get_mut("properties").and_then(Value::as_object_mut);
         for property in properties.into_iter().flat_map(Map::values_mut).filter_map(Value::as_object_mut) {
-            super::flatten::unwrap_enum(property);
             // Generators take a field with a default for one that is always there, or refuse it.
             if let Some(default) = property.remove("default").filter(|default| !default.is_object()) {
                 let description = property.get("description").and_then(Value::as_str).unwrap_or_default();

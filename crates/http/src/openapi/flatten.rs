@@ -29,16 +29,20 @@ pub fn as_object(schema: &Value, schemas: &Value) -> Value {
     object
 }
 
-/// Replaces a `oneOf` of a single enum by that enum. utoipa describes an inlined field so if it has a doc comment.
-pub fn unwrap_enum(property: &mut Map<String, Value>) {
-    let Some([Value::Object(only)]) = property.get("oneOf").and_then(Value::as_array).map(Vec::as_slice) else {
-        return;
-    };
-    if only.contains_key("enum") {
-        let mut unwrapped = only.clone();
-        property.remove("oneOf");
-        // The field's own description replaces that of its type.
-        unwrapped.append(property);
-        *property = unwrapped;
+/// Gives each inlined field one schema. utoipa puts the field's description and default into a second part of an `allOf`.
+/// That part has the type `object`, so no value would match an inlined enum.
+pub fn merge_annotations(value: &mut Value) {
+    const ANNOTATIONS: [&str; 3] = ["type", "description", "default"];
+    if let Some([Value::Object(inlined), Value::Object(field)]) = value["allOf"].as_array().map(Vec::as_slice)
+        && field.keys().all(|key| ANNOTATIONS.contains(&key.as_str()))
+    {
+        let mut merged = inlined.clone();
+        merged.extend(field.clone().into_iter().filter(|(key, _)| key != "type"));
+        *value = merged.into();
+    }
+    match value {
+        Value::Object(members) => members.values_mut().for_each(merge_annotations),
+        Value::Array(items) => items.iter_mut().for_each(merge_annotations),
+        _ => {}
     }
 }

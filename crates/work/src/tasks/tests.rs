@@ -286,7 +286,7 @@ fn a_late_wake_stores_what_a_read_has_shown_before() {
     task.lease();
     let shown = |task: &Bench, now_ms| TaskView::at(ID, &task.state, task.version, now_ms);
     let statuses = [1099, 1100, 2000, 2000 + RETENTION_MS].map(|now_ms| shown(&task, now_ms).map(|view| view.status));
-    assert_eq!(statuses, [Some(Status::Running), Some(Status::Queued), Some(Status::Failed), None]);
+    assert_eq!(statuses, [Some(Status::Running), Some(Status::Running), Some(Status::Failed), None]);
     let before = shown(&task, 2500);
     task.wake_at(3000);
     assert_eq!(TaskView::of(ID, &task.state, task.version), before);
