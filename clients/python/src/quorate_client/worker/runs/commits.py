@@ -24,6 +24,8 @@ OPS_MAX = 500
 ERROR_BYTES_MAX = 8 * 1024
 
 LOST = frozenset({"lease-lost", "not-found", "journal-full"})
+FAULTS = frozenset({"internal", "entity-failed"})
+"""These may never end, so the commit is not repeated for as long as in an outage."""
 REFUSED = frozenset({"conflict", "forbidden", "validation-failed", "payload-too-large", "decision-too-large"})
 
 
@@ -43,7 +45,7 @@ class Commits:
     async def send(self, kind: str, commit: dict[str, Any]) -> Answer:
         """Repeats the commit while its shard is unavailable. The cluster takes each number once."""
         content = encode(commit)
-        retries = commit_retries(OUTAGE_SECONDS)
+        in_outage, after_fault = commit_retries(OUTAGE_SECONDS), commit_retries(self._caller.timeout)
         with Write(None) as write:
             while True:
                 try:
@@ -62,6 +64,7 @@ class Commits:
                     raise RefusedError(answer.get("detail") or answer["code"])
                 unavailable = unavailable_error(answer)
                 write.failed(unavailable)
+                retries = after_fault if answer["code"] in FAULTS else in_outage
                 if (pause := retries.pause(unavailable, time.monotonic())) is None:
                     raise unavailable
                 await asyncio.sleep(pause)
