@@ -142,7 +142,10 @@ async fn list_has_each_id_once_and_no_erased_or_absent_one() {
     shop.send("POST", "/admin/v1/backup").await_answer().await.is(200);
     assert_eq!(read_all(&shop, &format!("{ENTITIES}/account"), 7, "id").await, listed);
 
-    assert_eq!(column(&read(&shop, &format!("{ENTITIES}/_catalog")).await["data"], "id"), ["cluster"]);
+    // A cluster in memory serves before its catalog has an event.
+    let has_event = |list: &Value| list["data"] != json!([]);
+    let catalog = shop.wait_until(&format!("{ENTITIES}/_catalog"), "the catalog has an event", has_event).await;
+    assert_eq!(column(&catalog["data"], "id"), ["cluster"]);
     assert_eq!(shop.get(&format!("{ENTITIES}/acount")).problem().await.1, "unknown-entity-type");
     assert_eq!(shop.get(&format!("{ENTITIES}/account?starting_after=a%20b")).problem().await.2, "starting_after");
     shop.stop().await;
