@@ -9,6 +9,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Iterable
+from fnmatch import fnmatchcase
 from typing import cast
 
 from ..actors.actor_class import ActorDef
@@ -61,7 +62,11 @@ async def _check(app: Quorate, kind: Kind) -> None:
 
 async def _check_runs(app: Quorate, kind: Kind) -> None:
     """Looks for runs in the nearest lanes that the kind does not have, and for actors in the wrong lane."""
+    scopes, area = await _scopes(app), "actors" if isinstance(kind, ActorDef) else "workflows"
     for lane in (kind.name, *lane_names(kind.name, len(kind.lanes) + 1)):
+        # A refused request would be in the audit log.
+        if scopes and not any(fnmatchcase(f"{area}:{lane}", scope) for scope in scopes):
+            continue
         if lane not in app.kinds:
             stranded = await _keys(app, kind, lane)
         elif lane in kind.lanes and len(kind.lanes) > 1 and isinstance(kind, ActorDef):
@@ -70,6 +75,15 @@ async def _check_runs(app: Quorate, kind: Kind) -> None:
             continue
         if stranded:
             raise _refusal(kind, f"its key `{stranded[0]}` is in `{lane}`")
+
+
+async def _scopes(app: Quorate) -> list[str]:
+    """The scopes of the app's token. There are none if it has no limits, or if the node does not serve the console."""
+    try:
+        token = (await app.caller.request("GET", "/console", headers={"accept": "application/json"})).json()
+    except (NotFoundError, NotAllowedError, ValueError):
+        return []
+    return cast("list[str]", token["scopes"])
 
 
 async def _keys(app: Quorate, kind: Kind, lane: str) -> list[str]:
