@@ -80,7 +80,8 @@ impl Nodes {
         }
     }
 
-    /// Waits until every replica has stored the states at this index of the log.
+    /// Waits until every replica has stored the states at this index of the log. An entry without a change, such as the
+    /// first one of a new owner, causes no checkpoint.
     pub async fn checkpointed(&self, index: u64) {
         for disk in &self.disks {
             let disk: Arc<dyn Storage> = disk.clone();

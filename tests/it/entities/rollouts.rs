@@ -117,8 +117,9 @@ type First = Seller<Plain>;
 type WithRating = Seller<Rated>;
 type WithVersions = Seller<Rated, 2, 2>;
 
+/// Replicas compare their states if they have one executable and one app version. Here all builds share the executable.
 fn build<E: Entity>(builder: Builder) -> Builder {
-    builder.entity::<E>()
+    builder.entity::<E>().app_version(std::any::type_name::<E>())
 }
 
 async fn state<E: Entity>(cluster: &Cluster, consistency: Consistency) -> E::State {
@@ -157,14 +158,15 @@ async fn added_field_moves_its_shard_to_the_new_build_and_reaches_every_replica(
     let patient = AskOptions { timeout: Some(PATIENCE), ..AskOptions::default() };
     seller.ask_with(Command::Set(rated("Ada", Some(0))), patient).await.expect("it waits for the new build");
     assert_eq!(nodes.owner(), Some(canary));
-    seller.ask(Command::Set(rated("Ada", Some(5)))).await.expect("the new build decides");
+    let decided = seller.ask_with(Command::Set(rated("Ada", Some(5))), AskOptions::default()).await;
+    let written = decided.expect("the new build decides").receipt.expect("it was written");
 
     nodes.node(owner).take_shards(PATIENCE).await.expect("the old build owns the shard again");
     let read = seller.state(Consistency::Linearizable).await.expect("it is read");
     assert_eq!(read.state, rated("Ada", Some(5)));
     assert_too_old(nodes.node(owner).entity::<First>("ada").ask(Command::Compact).await);
 
-    nodes.checkpointed(read.applied_index).await;
+    nodes.checkpointed(written.index).await;
     for node in [owner, third] {
         nodes.restart(node, build::<WithRating>).await;
         assert_eq!(state::<WithRating>(nodes.node(node), Consistency::Local).await, rated("Ada", Some(5)));
