@@ -214,8 +214,8 @@ async fn replicas_with_an_outdated_state_do_not_outvote_the_right_one() {
     let mut nodes = Nodes::start(3, build::<Meter>).await;
     nodes.restart(0, filled).await;
     let meter = nodes.node(1).entity::<Meter>("a");
-    meter.ask_once("first", 10u64).await.expect("it adds");
-    nodes.checkpointed(meter.state(Consistency::Linearizable).await.expect("it is read").applied_index).await;
+    let added = meter.ask_once_with("first", 10u64, quorate::cluster::AskOptions::default()).await.expect("it adds");
+    nodes.checkpointed(added.receipt.expect("it was written").index).await;
     nodes.restart(1, filled).await;
     nodes.restart(2, filled).await;
 
