@@ -37,7 +37,10 @@ async fn process_that_has_left_the_group_and_its_parent_is_killed() {
     assert_eq!(script.ended(), None, "a script with a running process has not ended");
     drop(script);
     let stat = std::fs::read_to_string(stat).unwrap_or_default();
-    assert!(stat.is_empty() || stat.contains(") Z "), "{stat}");
+    // A killed process has this flag as soon as it runs no code of its own, a moment before it is a zombie.
+    const PF_EXITING: u32 = 4;
+    let flags = stat.split(' ').nth(8).map(|flags| flags.parse::<u32>().expect("the flags of the process"));
+    assert!(flags.is_none_or(|flags| flags & PF_EXITING != 0), "{stat}");
 }
 
 #[tokio::test]
