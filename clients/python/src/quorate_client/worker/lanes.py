@@ -62,9 +62,10 @@ async def _check(app: Quorate, kind: Kind) -> None:
 
 async def _check_runs(app: Quorate, kind: Kind) -> None:
     """Looks for runs in the nearest lanes that the kind does not have, and for actors in the wrong lane."""
-    scopes, area = await _scopes(app), "actors" if isinstance(kind, ActorDef) else "workflows"
+    scopes = await _scopes(app)
+    area = "actors" if isinstance(kind, ActorDef) else "workflows"
     for lane in (kind.name, *lane_names(kind.name, len(kind.lanes) + 1)):
-        # A refused request would be in the audit log.
+        # The node would refuse a lane outside the scopes, and write that to its audit log.
         if scopes and not any(fnmatchcase(f"{area}:{lane}", scope) for scope in scopes):
             continue
         if lane not in app.kinds:

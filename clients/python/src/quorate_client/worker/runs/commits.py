@@ -25,7 +25,7 @@ ERROR_BYTES_MAX = 8 * 1024
 
 LOST = frozenset({"lease-lost", "not-found", "journal-full"})
 FAULTS = frozenset({"internal", "entity-failed"})
-"""These may never end, so the commit is not repeated for as long as in an outage."""
+"""These errors may be permanent, so the worker repeats the commit only until the app's timeout."""
 REFUSED = frozenset({"conflict", "forbidden", "validation-failed", "payload-too-large", "decision-too-large"})
 
 
