@@ -61,6 +61,10 @@ async fn takes_effect(feature: Feature, last: &Node) -> bool {
                 .await;
             ask_shop(last, "POST", "/v1/queues/mail/lease", serde_json::json!({})).await["tasks"][0]["priority"] == 7
         }
+        Feature::RunWorkers => {
+            ask_shop(last, "POST", "/v1/runs/lease", serde_json::json!({"kind": "cart", "worker": "w1"})).await;
+            ask_shop(last, "GET", "/v1/runs/workers", serde_json::json!({})).await["data"][0]["name"] == "w1"
+        }
         Feature::KeysWithoutHooks => trials::key_ignores_hooks(last).await,
         Feature::Retirement => successors::successor_has_new_versions(&last.cluster).await,
         Feature::TaskLetters => trials::oldest_letter_outlives_failed_tasks(last).await,

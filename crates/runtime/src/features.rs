@@ -51,6 +51,7 @@ features! {
     Rollouts = 7, "the record of an app's builds";
     LeasePriorities = 7, "the priority of a task in its lease";
     KeysWithoutHooks = 7, "an idempotency key that ignores the hooks of its tasks";
+    RunWorkers = 7, "the list of the workers of workflows and actors";
     GuardedWebhooks = 7, "the check of each address that a webhook dials";
 }
 
