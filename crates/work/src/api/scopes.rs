@@ -37,7 +37,7 @@ pub const SCOPED_ROUTES: &[ScopedRoute] = &[
     ("POST /v1/tasks/{id}/fail", task),
     ("POST /v1/tasks/{id}/release", task),
     ("POST /v1/tasks/{id}/retry", task),
-    ("GET /v1/schedules", |rights, _| rights.require(Queues, "*")),
+    ("GET /v1/schedules", |rights, target| rights.require(Queues, &target.filter("queue")?)),
     ("GET /v1/queues", |rights, _| rights.require(Queues, "*")),
     ("GET /v1/queues/{queue}", queue),
     ("PUT /v1/queues/{queue}", queue),
@@ -46,7 +46,8 @@ pub const SCOPED_ROUTES: &[ScopedRoute] = &[
     ("POST /v1/queues/{queue}/purge", queue),
     ("POST /v1/queues/{queue}/retry-failed", queue),
     // Workflows
-    ("GET /v1/runs/kinds", |rights, _| all_runs(rights)),
+    ("GET /v1/runs/kinds", kind_list),
+    ("GET /v1/runs/workers", worker_list),
     ("GET /v1/workflows", |rights, target| run_list(rights, target, Workflows, &target.filter("kind")?)),
     ("POST /v1/workflows/{kind}", workflow),
     ("PUT /v1/workflows/{kind}/{key}", workflow),
@@ -136,6 +137,24 @@ fn run_list(rights: &Rights, target: &Target<'_>, area: Area, kind: &str) -> Res
     rights.require(area, kind)?;
     let after = target.filter("starting_after")?;
     id::parse(&after).map_or(Ok(()), |_| require_run(rights, &after))
+}
+
+fn kind_list(rights: &Rights, target: &Target<'_>) -> Result<(), Problem> {
+    let kind = target.filter("kind")?;
+    match target.filter("type")?.as_str() {
+        "workflow" => rights.require(Workflows, &kind),
+        "actor" => rights.require(Actors, &kind),
+        _ => rights.require(Workflows, &kind).and_then(|()| rights.require(Actors, &kind)),
+    }
+}
+
+/// A worker asks for a kind, and not for a type.
+fn worker_list(rights: &Rights, target: &Target<'_>) -> Result<(), Problem> {
+    match target.filter("kind")?.as_str() {
+        "*" => all_runs(rights),
+        kind if rights.allows(Actors, kind) => Ok(()),
+        kind => rights.require(Workflows, kind),
+    }
 }
 
 fn feed_status(rights: &Rights, _: &Target<'_>) -> Result<(), Problem> {
