@@ -18,7 +18,12 @@ mod task_lists;
 mod tasks;
 mod workers;
 
-use quorate_http::Routes;
+use crate::tasks::id::check_queue;
+use quorate_http::{
+    Routes,
+    extract::{Params, invalid},
+    problem::Problem,
+};
 
 pub fn routes() -> Routes {
     tasks::routes()
@@ -31,4 +36,13 @@ pub fn routes() -> Routes {
         .and(runs::routes())
         .and(schedules::routes())
         .and(documents::routes())
+}
+
+/// Takes a query parameter that names a queue or a kind.
+fn name_in(params: &mut Params, parameter: &'static str) -> Result<Option<String>, Problem> {
+    let name = params.take(parameter)?;
+    match name.as_ref().and_then(|name| check_queue(parameter, name)) {
+        Some(error) => Err(invalid(parameter, error.detail)),
+        None => Ok(name),
+    }
 }

@@ -1,7 +1,7 @@
 //! `/v1/schedules`.
 
 use super::{
-    expiry,
+    expiry, name_in,
     openapi::{ConsistencyParam, PageParams, ProblemResponse, WriteHeaders},
 };
 use crate::{
@@ -124,12 +124,17 @@ pub async fn read(Path(name): Path<String>, rights: Rights, get: Get) -> Result<
 /// List schedules, sorted by name.
 #[utoipa::path(
     get, operation_id = "list_schedules", path = "/v1/schedules", tag = "schedules",
-    params(PageParams, ConsistencyParam),
+    params(
+        ("queue" = Option<String>, Query, example = "mail", description = "Only the schedules that send tasks to this queue."),
+        PageParams,
+        ConsistencyParam,
+    ),
     responses((status = 200, description = "A page of schedules", body = List<ScheduleView>)),
 )]
 pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<ScheduleView>>, Problem> {
     let mut params = Params::of(&uri)?;
     let asked = Asked::of(&mut params)?;
+    let queue = name_in(&mut params, "queue")?;
     params.finish()?;
     let after = match &asked.starting_after {
         Some(name) if !id::is_queue(name) => {
@@ -138,8 +143,10 @@ pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<Schedule
         // The list is sorted by name, so any name marks a position, even without a schedule.
         after => after.clone().map(|id| Place { order: 0, id }),
     };
-    let view =
-        |name: &str, state: &schedules::State, version| ScheduleView::at(name, state, version, api.cluster.now_ms());
+    let view = |name: &str, state: &schedules::State, version| {
+        let view = ScheduleView::at(name, state, version, api.cluster.now_ms())?;
+        queue.as_ref().is_none_or(|queue| *queue == view.task.queue).then_some(view)
+    };
     expiry::page::<Schedule, _>(&api, &asked, Listing::of(ALL, "").after(after), view).await
 }
 

@@ -1,7 +1,7 @@
 //! `GET /v1/tasks`.
 
 use super::{
-    expiry,
+    expiry, name_in,
     openapi::{ConsistencyParam, PageParams, TaskFilters},
 };
 use crate::tasks::{
@@ -12,7 +12,7 @@ use axum::{Json, extract::State, http::Uri};
 use quorate_entity::Place;
 use quorate_http::{
     Api, Routes,
-    extract::{Params, invalid},
+    extract::Params,
     lists::{Asked, no_place},
     problem::Problem,
     reply::List,
@@ -35,12 +35,9 @@ pub fn routes() -> Routes {
 pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<TaskView>>, Problem> {
     let mut params = Params::of(&uri)?;
     let asked = Asked::of(&mut params)?;
-    let queue = params.take("queue")?;
+    let queue = name_in(&mut params, "queue")?;
     let status = params.choice("status", &Status::ALL.map(|status| (status.name(), status)))?;
     params.finish()?;
-    if let Some(error) = queue.as_ref().and_then(|queue| id::check_queue("queue", queue)) {
-        return Err(invalid("queue", error.detail));
-    }
     let after = match &asked.starting_after {
         Some(id) => Some(place_of(&api, id).await?),
         None => None,

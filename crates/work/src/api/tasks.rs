@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     dispatcher::{self, Enqueue, Enqueued, Refused},
-    tasks::{self, Command, NewTask, Rejection, Reply, Task, TaskView, id, request::EnqueueTask},
+    tasks::{self, Command, NewTask, Rejection, Reply, Task, TaskView, id, parent, request::EnqueueTask},
 };
 use axum::{
     body::Bytes,
@@ -250,6 +250,10 @@ pub fn rejected(id: &str, reason: &Rejection) -> Problem {
         Rejection::Ended { status } => Problem::illegal_transition("be cancelled", status.name(), &[]),
         Rejection::NotFailed { status } | Rejection::NotEnded { status } => {
             Problem::new(Code::Conflict, reason.to_string()).with("state", json!(status))
+        }
+        Rejection::OfJob { entity } if let Some(run) = parent::run_of(entity) => {
+            let detail = format!("the task reports its outcome to the run {run}, so it cannot be retried or deleted");
+            Problem::new(Code::Conflict, detail)
         }
         Rejection::NotReady | Rejection::KeyTaken { .. } | Rejection::OfJob { .. } => {
             Problem::new(Code::Conflict, reason.to_string())

@@ -14,6 +14,9 @@ use quorate_http::time::rfc3339;
 use serde::Serialize;
 use utoipa::ToSchema;
 
+/// Maximum number of rejected messages that an actor shows.
+const REJECTED_MAX: usize = 10;
+
 /// A workflow.
 #[derive(Debug, Serialize, ToSchema)]
 #[schema(as = Workflow)]
@@ -125,6 +128,11 @@ pub struct ActorView {
     pub code_version: Option<u32>,
     /// Number of messages in its inbox.
     pub waiting: u64,
+    /// The number of the last message that has left its inbox; 0 if none has.
+    pub last_handled: u64,
+    /// The latest 10 of its kept replies that are errors, newest first. Only in the answer to a read of this actor.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rejected: Vec<RejectedMessage>,
     /// The earliest first.
     pub timers: Vec<TimerView>,
     /// The reason of its block, or the error of its last attempt.
@@ -158,6 +166,17 @@ pub struct ActorView {
     pub created_at: String,
     #[schema(format = DateTime)]
     pub updated_at: String,
+}
+
+/// A message that an actor has rejected, or that an operator has skipped.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct RejectedMessage {
+    /// The number of the message.
+    pub message: u64,
+    #[schema(value_type = Value)]
+    pub error: JsonText,
+    #[schema(format = DateTime)]
+    pub at: String,
 }
 
 /// A message that an actor gets at a time.
@@ -233,6 +252,17 @@ impl ActorView {
         Some(Self { state: Some(shown(&json)), ..Self::without_state(id, state, version)? })
     }
 
+    /// Like [`Self::of`], with the rejected messages.
+    pub fn with_rejected(id: &str, state: &State, version: u64) -> Option<Self> {
+        let errors = state.actor.as_ref()?.replies.iter().rev().filter(|(answer, _)| answer.is_error);
+        let rejected = errors.take(REJECTED_MAX).map(|(answer, at_ms)| RejectedMessage {
+            message: answer.number,
+            error: shown(&answer.json),
+            at: rfc3339(*at_ms),
+        });
+        Some(Self { rejected: rejected.collect(), ..Self::of(id, state, version)? })
+    }
+
     /// `state` may be a summary.
     pub fn without_state(id: &str, state: &State, version: u64) -> Option<Self> {
         let (actor, (_, kind, key)) = (state.actor.as_ref().filter(|_| state.exists())?, id::parse(id)?);
@@ -251,6 +281,8 @@ impl ActorView {
             status: state.status(),
             code_version: state.code_version,
             waiting: actor.waiting(),
+            last_handled: actor.done,
+            rejected: Vec::new(),
             timers: timers.collect(),
             last_error: state.error.as_ref().map(shown),
             attempts: state.failures,

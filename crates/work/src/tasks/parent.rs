@@ -33,6 +33,11 @@ pub fn requested_by(run: &str, name: &str) -> String {
     format!("{RUN_TYPE}/{run}#{}", name.replace('%', "%25").replace('#', "%23"))
 }
 
+/// The id of the run in a `requested_by`; `None` for the job of an entity.
+pub fn run_of(requested_by: &str) -> Option<&str> {
+    parse(requested_by).map(|(run, _)| run)
+}
+
 /// The run and the name in a `requested_by`. The jobs of a program's own type `run` have other ids.
 fn parse(requested_by: &str) -> Option<(&str, String)> {
     let (run, name) = requested_by.strip_prefix(RUN_TYPE)?.strip_prefix('/')?.rsplit_once('#')?;

@@ -1,6 +1,6 @@
 //! A task as the API shows it.
 
-use super::{Creation, NewTask, Phase, State, Status, Task, id::scheduled_for_ms};
+use super::{Creation, NewTask, Phase, State, Status, Task, id::scheduled_for_ms, parent};
 use crate::json::JsonText;
 use quorate_http::{resource::Shown, time::rfc3339};
 use serde::Serialize;
@@ -53,6 +53,14 @@ pub struct TaskView {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime, nullable = false)]
     pub scheduled_for: Option<String>,
+    /// The id of the workflow or the actor that gets its outcome. Such a task cannot be retried or deleted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(example = "w:fulfil:ord_1", nullable = false)]
+    pub parent_id: Option<String>,
+    /// The entity whose job it does, as `TYPE/ID`. Such a task cannot be retried or deleted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub job_of: Option<String>,
     /// Earliest time of the next attempt, if it must wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime, nullable = false)]
@@ -140,6 +148,8 @@ impl TaskView {
             Phase::Waiting { until_ms } => Some(rfc3339(*until_ms)),
             _ => None,
         };
+        let parent_id = spec.requested_by.as_deref().and_then(parent::run_of).map(str::to_owned);
+        let job_of = if parent_id.is_none() { spec.requested_by.clone() } else { None };
         Some(Self {
             id: id.to_owned(),
             queue: spec.queue.clone(),
@@ -154,6 +164,8 @@ impl TaskView {
             key: state.later.key.as_deref().map(str::to_owned),
             handed_back: (state.later.handed_back.is_some() && lease.is_none()).then_some(true),
             scheduled_for: scheduled_for_ms(id).map(rfc3339),
+            parent_id,
+            job_of,
             next_attempt_at,
             deadline_at: spec.deadline_ms.map(rfc3339),
             worker: lease.map(|lease| lease.worker.clone()),
@@ -183,6 +195,8 @@ impl TaskView {
             key: new.extras.key.as_deref().map(str::to_owned),
             handed_back: None,
             scheduled_for: None,
+            parent_id: None,
+            job_of: None,
             next_attempt_at: is_scheduled.then(|| rfc3339(run_at_ms)),
             deadline_at: deadline_ms.map(rfc3339),
             worker: None,

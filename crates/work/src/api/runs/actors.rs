@@ -7,7 +7,7 @@ use super::{
     unexpected_reply, with_outcome,
 };
 use crate::{
-    api::openapi::{ConsistencyParam, KeyHeader, ProblemResponse},
+    api::openapi::{ConsistencyParam, KeyHeader, ProblemResponse, WriteHeaders},
     runs::{
         Run,
         id::RunType,
@@ -99,14 +99,14 @@ async fn read_reply(
 async fn read(Path((kind, key)): Path<KindAndKey>, get: Get) -> Result<Response, Problem> {
     let id = checked_id(&get.api, RunType::Actor, &kind, &key)?;
     let found = get.api.cluster.entity::<Run>(id.as_str()).state(get.consistency).await?;
-    let view = ActorView::of(&id, &found.state, found.version).ok_or_else(|| not_found(&id))?;
+    let view = ActorView::with_rejected(&id, &found.state, found.version).ok_or_else(|| not_found(&id))?;
     Ok(get.respond(&view, found.version, found.applied_index))
 }
 
 /// Let a blocked actor go on.
 #[utoipa::path(
     post, operation_id = "resume_actor", path = "/v1/actors/{kind}/{key}/resume", tag = "actors",
-    params(RunPath, KeyHeader),
+    params(RunPath, WriteHeaders),
     request_body(content = Option<ResumeActor>),
     responses(
         (status = 200, description = "The actor", body = ActorView),
@@ -118,7 +118,6 @@ async fn resume(
     OptionalChange(change): OptionalChange<ResumeActor>,
 ) -> Result<Response, Problem> {
     let id = checked_id(&change.api, RunType::Actor, &kind, &key)?;
-    refuse_conditions(&change.conditions)?;
     let answer = ask(&change.api, &id, Command::Resume { skip: change.value.skip }, change.ask_options()).await?;
     let Reply::Run { summary, .. } = &answer.reply else { return Err(unexpected_reply()) };
     let view = ActorView::without_state(&id, summary, answer.version).ok_or_else(unexpected_reply)?;
@@ -130,7 +129,7 @@ async fn resume(
 /// A worker loses its lease. The next message creates the actor again.
 #[utoipa::path(
     delete, operation_id = "delete_actor", path = "/v1/actors/{kind}/{key}", tag = "actors",
-    params(RunPath, KeyHeader),
+    params(RunPath, WriteHeaders),
     responses((status = 200, description = "It is deleted", body = DeletedRun))
 )]
 async fn delete(

@@ -1,20 +1,19 @@
-//! Lists of workflows, of actors, and of their kinds.
+//! Lists of workflows and of actors.
 
 use super::require_runs;
 use crate::{
     api::{
-        expiry,
+        expiry, name_in,
         openapi::{ConsistencyParam, PageParams, ProblemResponse},
     },
-    dispatcher::runs::count_runs,
     runs::{
         Run,
         id::{self, RunType},
-        rows::{ALL, CODE_VERSION, KIND, KIND_STATUS, STATUS, of_kind, parse_kind_status, with_status},
+        rows::{ALL, CODE_VERSION, KIND, KIND_STATUS, STATUS, of_kind, with_status},
         state::Status,
         view::{ActorView, WorkflowView},
     },
-    tasks::id::{check_queue, checked},
+    tasks::id::checked,
 };
 use axum::{
     Json,
@@ -23,28 +22,23 @@ use axum::{
 };
 use quorate_http::{
     Api, Routes,
-    extract::{Params, invalid},
+    extract::Params,
     lists::{Asked, no_place, place_by},
     problem::Problem,
     reply::List,
     routes,
 };
 use quorate_runtime::cluster::Listing;
-use serde::Serialize;
-use std::collections::BTreeMap;
-use utoipa::{IntoParams, ToSchema};
-
-/// Maximum number of kinds in an answer.
-const KINDS_MAX: usize = 1000;
+use utoipa::IntoParams;
 
 pub fn routes() -> Routes {
-    routes![list_workflows, list_actors, list_actors_of_kind, list_kinds]
+    routes![list_workflows, list_actors, list_actors_of_kind]
 }
 
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 #[allow(dead_code, reason = "it only describes")]
-struct KindFilter {
+pub(super) struct KindFilter {
     /// Only those of this kind.
     #[param(min_length = 1, max_length = 64, pattern = "^[A-Za-z0-9_.-]+$", example = "fulfil")]
     kind: Option<String>,
@@ -68,17 +62,6 @@ struct VersionFilter {
     code_version: Option<u32>,
 }
 
-/// A kind that has workflows or actors.
-#[derive(Serialize, ToSchema)]
-struct RunKind {
-    #[schema(inline)]
-    r#type: RunType,
-    kind: String,
-    /// The number of its runs for each status.
-    #[schema(value_type = BTreeMap<String, u64>)]
-    counts: BTreeMap<&'static str, u64>,
-}
-
 /// List workflows, newest first.
 ///
 /// Ended workflows are listed until they are deleted. Lists have no `input` and no `result`.
@@ -89,7 +72,7 @@ struct RunKind {
 )]
 async fn list_workflows(State(api): State<Api>, uri: Uri) -> Result<Json<List<WorkflowView>>, Problem> {
     let mut params = Params::of(&uri)?;
-    let (kind, code_version) = (kind_in(&mut params)?, params.number("code_version", 0..=u64::from(u32::MAX))?);
+    let (kind, code_version) = (name_in(&mut params, "kind")?, params.number("code_version", 0..=u64::from(u32::MAX))?);
     let (asked, mut listing) = listing(&api, RunType::Workflow, kind, params).await?;
     if let Some(version) = code_version {
         listing = listing.and(CODE_VERSION, version.to_string());
@@ -105,7 +88,7 @@ async fn list_workflows(State(api): State<Api>, uri: Uri) -> Result<Json<List<Wo
 )]
 async fn list_actors(State(api): State<Api>, uri: Uri) -> Result<Json<List<ActorView>>, Problem> {
     let mut params = Params::of(&uri)?;
-    let (asked, listing) = listing(&api, RunType::Actor, kind_in(&mut params)?, params).await?;
+    let (asked, listing) = listing(&api, RunType::Actor, name_in(&mut params, "kind")?, params).await?;
     expiry::page::<Run, _>(&api, &asked, listing, ActorView::without_state).await
 }
 
@@ -125,33 +108,6 @@ async fn list_actors_of_kind(
 ) -> Result<Json<List<ActorView>>, Problem> {
     let (asked, listing) = listing(&api, RunType::Actor, Some(checked("kind", kind)?), Params::of(&uri)?).await?;
     expiry::page::<Run, _>(&api, &asked, listing, ActorView::without_state).await
-}
-
-/// List the first 1,000 kinds of workflows and actors by name, with their numbers of runs.
-#[utoipa::path(
-    get, operation_id = "list_run_kinds", path = "/v1/runs/kinds", tag = "workflows",
-    responses((status = 200, description = "The kinds", body = List<RunKind>)),
-)]
-async fn list_kinds(State(api): State<Api>, uri: Uri) -> Result<Json<List<RunKind>>, Problem> {
-    Params::none(&uri)?;
-    require_runs(&api)?;
-    let counts = count_runs(&api.cluster, api.options.write_timeout).await?;
-    let mut kinds = BTreeMap::new();
-    for (value, count) in &counts {
-        let Some((of, kind, status)) = parse_kind_status(value) else { continue };
-        let counts = || Status::ALL.into_iter().map(|status| (status.name(), 0)).collect();
-        let new = || RunKind { r#type: of, kind: kind.to_owned(), counts: counts() };
-        kinds.entry((kind, of.name())).or_insert_with(new).counts.insert(status.name(), *count);
-    }
-    Ok(Json(List { has_more: kinds.len() > KINDS_MAX, data: kinds.into_values().take(KINDS_MAX).collect() }))
-}
-
-fn kind_in(params: &mut Params) -> Result<Option<String>, Problem> {
-    let kind = params.take("kind")?;
-    match kind.as_ref().and_then(|kind| check_queue("kind", kind)) {
-        Some(error) => Err(invalid("kind", error.detail)),
-        None => Ok(kind),
-    }
 }
 
 /// Takes the remaining parameters of a list.

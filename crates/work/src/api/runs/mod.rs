@@ -2,6 +2,7 @@
 
 mod actors;
 mod commits;
+mod kinds;
 mod leases;
 mod lists;
 mod output;
@@ -42,6 +43,7 @@ pub fn routes() -> Routes {
         .and(questions::routes())
         .and(actors::routes())
         .and(lists::routes())
+        .and(kinds::routes())
         .and(leases::routes())
         .and(commits::routes())
 }
@@ -95,9 +97,9 @@ fn checked_id(api: &Api, of: RunType, kind: &str, key: &str) -> Result<String, P
     require_runs(api).map(|()| id)
 }
 
-/// Workers change a run all the time, so a client cannot hold its version.
+/// Workers change a run all the time, so only the changes that an operator makes take a version.
 fn refuse_conditions(conditions: &Conditions) -> Result<(), Problem> {
-    conditions.refuse_version("a workflow or an actor takes no conditions")
+    conditions.refuse_version("a workflow or an actor takes a condition only to be resumed, cancelled or deleted")
 }
 
 fn write_options(api: &Api, conditions: &Conditions, body: &[u8]) -> Result<AskOptions, Problem> {
@@ -114,7 +116,7 @@ async fn ask(api: &Api, id: &str, command: Command, options: AskOptions) -> Resu
 }
 
 async fn delete_run(api: &Api, id: String, conditions: &Conditions) -> Result<Response, Problem> {
-    let answer = ask(api, &id, Command::Delete, write_options(api, conditions, b"{}")?).await?;
+    let answer = ask(api, &id, Command::Delete, conditions.ask_options(b"{}", &api.options)).await?;
     Ok(reply::deleted(&DeletedRun { id, deleted: true }, answer.replayed, answer.receipt))
 }
 

@@ -5,7 +5,7 @@ use super::{
     refuse_conditions, unexpected_reply, wait_at_owner, with_outcome, write_options,
 };
 use crate::{
-    api::openapi::{ConsistencyParam, KeyHeader, ProblemResponse},
+    api::openapi::{ConsistencyParam, KeyHeader, ProblemResponse, WriteHeaders},
     dispatcher::{
         runs as owner,
         runs::{Ending, JournalPage, Request},
@@ -230,7 +230,7 @@ async fn signal(
 /// blocked. One that has gone on after a cancellation meets another one. With `force`, it ends at once.
 #[utoipa::path(
     post, operation_id = "cancel_workflow", path = "/v1/workflows/{kind}/{key}/cancel", tag = "workflows",
-    params(RunPath, KeyHeader),
+    params(RunPath, WriteHeaders),
     request_body(content = Option<CancelWorkflow>),
     responses(
         (status = 202, description = "The workflow, which is being cancelled", body = WorkflowView),
@@ -244,7 +244,6 @@ async fn cancel(
 ) -> Result<Response, Problem> {
     let (api, force) = (&change.api, change.value.force);
     let id = checked_id(api, RunType::Workflow, &kind, &key)?;
-    refuse_conditions(&change.conditions)?;
     let mut retention_ms = 0;
     if force {
         let settings = api.cluster.entity::<Queue>(kind).state(Consistency::Linearizable).await?.state;
@@ -259,7 +258,7 @@ async fn cancel(
 /// Let a blocked workflow go on.
 #[utoipa::path(
     post, operation_id = "resume_workflow", path = "/v1/workflows/{kind}/{key}/resume", tag = "workflows",
-    params(RunPath, KeyHeader),
+    params(RunPath, WriteHeaders),
     request_body(content = Option<Nothing>, example = json!({})),
     responses(
         (status = 200, description = "The workflow", body = WorkflowView),
@@ -271,7 +270,6 @@ async fn resume(
     OptionalChange(change): OptionalChange<Nothing>,
 ) -> Result<Response, Problem> {
     let id = checked_id(&change.api, RunType::Workflow, &kind, &key)?;
-    refuse_conditions(&change.conditions)?;
     let answer = ask(&change.api, &id, Command::Resume { skip: false }, change.ask_options()).await?;
     let (view, _) = view_in(&id, &answer)?;
     Ok(with_outcome(reply::written(StatusCode::OK, &view, view.version, false), &answer))
@@ -282,7 +280,7 @@ async fn resume(
 /// Its key can then be used again.
 #[utoipa::path(
     delete, operation_id = "delete_workflow", path = "/v1/workflows/{kind}/{key}", tag = "workflows",
-    params(RunPath, KeyHeader),
+    params(RunPath, WriteHeaders),
     responses(
         (status = 200, description = "It is deleted", body = DeletedRun),
         (status = 409, response = ProblemResponse),

@@ -5,7 +5,7 @@ use crate::{
     json::JsonText,
     runs::{
         Run,
-        journal::Entry,
+        journal::{Entry, EntryType},
         limits::{ANSWER_BYTES_MAX, TURN_MESSAGES_MAX},
         mailbox::Actor,
         messages::{Event, Fact},
@@ -69,10 +69,20 @@ impl Runs {
         let (rest, mut room) = (&workflow.entries[first..], ANSWER_BYTES_MAX - input.as_ref().map_or(0, JsonText::len));
         let page = fitting(&rest[..limit.min(rest.len())], &mut room);
         // The workflow was deleted or restarted during the read, so it had no entries at some moment.
-        let (entries, has_more) =
+        let (mut entries, has_more) =
             self.entries(id, page).await?.map_or((Vec::new(), false), |views| (views, page.len() < rest.len()));
+        for (view, entry) in entries.iter_mut().zip(page) {
+            view.rejected = self.is_rejection(id, entry).await?.then_some(true);
+        }
         let entries = entries.iter().map(render).collect::<Result<_, _>>()?;
         Ok(JournalPage::Page { entries, has_more, input, code_version: state.code_version })
+    }
+
+    /// True if the entry is a reply that has rejected its question. Only the event after the entry's own says so.
+    async fn is_rejection(&self, id: &str, entry: &Entry) -> Result<bool, Unavailable> {
+        let (EntryType::Send, Some(stored)) = (entry.of, entry.stored) else { return Ok(false) };
+        let next = self.events(id, stored.sequence + 1, 1).await?;
+        Ok(next.iter().any(|next| matches!(&next.event.fact, Fact::Replied(answer) if answer.is_error)))
     }
 
     /// The entries with their values. `None` if the events are gone.

@@ -11,14 +11,16 @@ mod history;
 mod lease;
 mod timers;
 mod watch;
+mod workers;
 
 pub use ask::ask_once;
 pub use commit::{Committed, Refusal};
 pub use history::JournalPage;
 pub use lease::LeasedRun;
 pub use watch::Ending;
+pub use workers::list_workers;
 
-use super::{Dispatcher, LeaseRequest, Refused};
+use super::{Dispatcher, LeaseRequest, Refused, workers::Worker};
 use crate::{
     json::JsonText,
     runs::{Run, commit::Commit, mailbox::Replied},
@@ -62,6 +64,11 @@ pub enum Request {
     EndWaits(String),
     /// The run with this id is being created.
     Announce(String),
+    /// The workers of one kind, or of all. It needs `Feature::RunWorkers`.
+    Workers {
+        kind: Option<String>,
+        limit: usize,
+    },
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -76,6 +83,8 @@ pub enum Reply {
     Settled(Option<u64>),
     WaitsEnded,
     Announced,
+    /// Each with its kind.
+    Workers(Vec<(String, Worker)>),
 }
 
 impl OwnerService for Runs {
@@ -95,6 +104,7 @@ impl OwnerService for Runs {
             Request::Counts => Reply::Counts(counts::read(self.shard())?),
             Request::Settle => Reply::Settled(self.dispatcher.settle().await?),
             Request::EndWaits(kind) => self.dispatcher.end_waits(&kind).map(|()| Reply::WaitsEnded)?,
+            Request::Workers { kind, limit } => Reply::Workers(self.workers(kind, limit)?),
             Request::Announce(id) => {
                 self.dispatcher.announce(&id);
                 Reply::Announced

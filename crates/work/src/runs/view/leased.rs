@@ -128,6 +128,10 @@ pub struct EntryView {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Value>)]
     pub error: Option<JsonText>,
+    /// True for a reply that rejects its question; `value` is then the reason. Only the route of the journal has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub rejected: Option<bool>,
     /// Number of recorded attempts.
     pub attempts: u32,
     /// Sorts the entries that are not open by the time of their outcome.
@@ -216,6 +220,7 @@ impl EntryView {
             winner: entry.winner,
             value: json.filter(|_| is_done).map(shown),
             error: json.filter(|_| !is_done).map(shown),
+            rejected: None,
             attempts: entry.attempts,
             resolved: (entry.status != EntryStatus::Open).then_some(entry.resolved),
             at: rfc3339(entry.at_ms),
