@@ -1,7 +1,7 @@
 // Requests to this node. Every route is written with its method, as one string, and tests compare it with the API's description.
 
-/* global h, isLimited, STAND_INS */
-/* exported attempt, call, download, follow, readClusterEvents, Refused, TOKEN, Unanswered */
+/* global h, isLimited, sentences, STAND_INS */
+/* exported attempt, call, download, follow, parseExactly, readClusterEvents, Refused, TOKEN, Unanswered */
 
 // Longer than a node takes to say that there is no quorum.
 const TIMEOUT_MS = 8000;
@@ -14,7 +14,7 @@ const TOKEN = "quorate-token";
 class Refused extends Error {
   constructor(status, body) {
     const fields = (body.errors ?? []).map(({ field, detail }) => `${field} ${detail}`).join("; ");
-    super(fields || body.detail || `The node answered ${status}.`);
+    super(sentences(fields || body.detail || `The node answered ${status}.`));
     this.status = status;
     this.code = body.code;
     this.problem = body;
@@ -60,13 +60,18 @@ async function exchange(route, request) {
   if (request.isDownload && response.ok) return [response, await response.blob()];
   const isJson = (response.headers.get("content-type") ?? "").includes("json");
   const text = await response.text();
-  return [response, isJson ? JSON.parse(text, request.isExact ? exactNumbers : undefined) : text];
+  return [response, isJson ? (request.isExact ? parseExactly : JSON.parse)(text) : text];
 }
 
-/** Keeps the text of a number that JavaScript would round, for `JSON.stringify`. Old browsers do not give that text. */
-function exactNumbers(key, value, context) {
-  const isRounded = typeof value === "number" && context !== undefined && Math.abs(value) > Number.MAX_SAFE_INTEGER;
-  return isRounded ? JSON.rawJSON(context.source) : value;
+/** Like `JSON.parse`, but a number that JavaScript would round keeps its text, for `JSON.stringify` and for elements. */
+function parseExactly(text) {
+  const digits = (number) => number.replace(/e.*|\D/gi, "").replace(/^0+|0+$/g, "");
+  // Old browsers do not give the source.
+  return JSON.parse(text, (_, value, { source } = {}) => {
+    if (typeof value !== "number" || source === undefined) return value;
+    const isRounded = Math.abs(value) > Number.MAX_SAFE_INTEGER || digits(source) !== digits(String(value));
+    return isRounded ? JSON.rawJSON(source) : value;
+  });
 }
 
 /** Saves an answer as a file, once all of it has arrived. A link could not send the token. */

@@ -1,11 +1,11 @@
-// The frame around the pages: navigation, refreshing, the token, and dialogs.
+// The frame around the pages: navigation, refreshing, and the token.
 //
 //   address (#/orders/ord_1?x=y) ─▶ page.load ─▶ page.show ─▶ patch
 //                 ▲                     ▲ every few seconds, and after each event that the page follows
 
-/* global attention, button, countCases, follow, h, newKey, nodes, patch, problem, svg, TOKEN, Unanswered, watchMetrics */
-/* global completeQuery, isLimited, mayChange, mayOpen, readRights, removeUnusable, rights, tokenPage */
-/* exported addPage, ask, draw, field, frame, link, notify, of, refresh, soon, start, takeConfirmedDialog */
+/* global attention, countCases, follow, h, nodes, patch, problem, svg, TOKEN, Unanswered, watchMetrics */
+/* global completeQuery, isLimited, mayOpen, readRights, removeUnusable, rights, tokenPage */
+/* exported addPage, draw, frame, link, of, refresh, soon, start */
 
 const pages = new Map();
 const of = (id) => document.getElementById(id);
@@ -122,7 +122,7 @@ function draw() {
   patch(of("title"), nodes(needsToken ? "Sign in" : head.title ?? page.name));
   const usable = (parts) => removeUnusable(nodes(parts), page.path, parseAddress);
   for (const part of ["above", "beside", "below"]) patch(of(part), usable(head[part]));
-  patch(of("actions"), nodes(mayChange() && head.actions));
+  patch(of("actions"), usable(head.actions));
   patch(of("nav"), navigation());
   of("login").hidden = !needsToken;
   of("page").hidden = needsToken;
@@ -173,119 +173,6 @@ function moving(change) {
     const from = `translate(${old.x - place.x}px, ${old.y - place.y}px)`;
     element.animate([{ transform: from }, { transform: "none" }], { duration: 900, easing: "ease-in-out" });
   }
-}
-
-// ---- dialogs
-
-/** The open dialog whose `act` runs and has sent no change yet. */
-let confirmedDialog = null;
-
-/** Gives that dialog to one change: `{takeKey, returnKey, isOpen, askAgain}`, or null. */
-function takeConfirmedDialog() {
-  const dialog = confirmedDialog;
-  confirmedDialog = null;
-  return dialog;
-}
-
-/**
- * Asks before a change, and says what it does. `act` gets the form's data. If it fails, the dialog stays open with the
- * reason. `preview` returns what the change does with the present input. `confirm` is the name of the button, or a
- * function that returns it for that input. The inputs are locked while `act` runs, which includes the time in which the
- * outcome of its `change` is unknown.
- *
- * Returns `redraw(content)`, which shows the preview again and replaces the content if one is given, and `warn(text)`.
- */
-function ask({ title, content = [], preview = null, confirm, isDanger = false, isWide = false, act, onClose = null }) {
-  const before = document.activeElement;
-  const fields = h("div", { class: "fields" }, content);
-  const message = h("div", { role: "alert" });
-  const effect = h("div", { class: "effect", "aria-live": "polite" });
-  const redraw = (changed) => {
-    if (changed !== undefined) patch(fields, nodes(changed));
-    if (preview !== null) patch(effect, nodes(preview(new FormData(form))));
-    submit.textContent = typeof confirm === "function" ? confirm(new FormData(form)) : confirm;
-  };
-  const warn = (text, tone = "bad") => patch(message, nodes(text && h("p", { class: `notice ${tone}` }, text)));
-  // A double click or a held key confirms once: the dialog may show other facts by the second time.
-  const once = (event) => {
-    if (event.detail > 1 || (event.repeat && event.key === "Enter")) event.preventDefault();
-  };
-  const submit = h("button", { class: isDanger ? "danger" : "main", onclick: once });
-  /** The key of a change that was refused without a verdict. The next confirmation uses it again. */
-  let key = null;
-  /** Tells a change with an unknown outcome whether the user has confirmed it again. */
-  let answer = null;
-  const forChange = {
-    takeKey: () => {
-      const taken = key ?? newKey();
-      key = null;
-      return taken;
-    },
-    returnKey: (unused) => (key = unused),
-    isOpen: () => dialog.open,
-    askAgain: (text) => {
-      warn(text, "warn");
-      submit.removeAttribute("aria-disabled");
-      return new Promise((resolve) => (answer = resolve)).finally(() => (answer = null));
-    },
-  };
-  const run = async () => {
-    const focused = document.activeElement;
-    submit.focus();
-    fields.inert = true;
-    confirmedDialog = forChange;
-    try {
-      await act(new FormData(form));
-      dialog.close();
-    } catch (error) {
-      if (dialog.open) warn(error.message);
-      else notify(error.message);
-    }
-    fields.inert = false;
-    if (confirmedDialog === forChange) confirmedDialog = null;
-    submit.removeAttribute("aria-disabled");
-    if (dialog.open) focused.focus();
-    else refresh();
-  };
-  const onsubmit = (event) => {
-    event.preventDefault();
-    if (submit.getAttribute("aria-disabled") === "true") return;
-    submit.setAttribute("aria-disabled", "true");
-    warn(null);
-    if (answer === null) run();
-    else answer(true);
-  };
-  const oninput = () => {
-    warn(null);
-    redraw();
-  };
-  const form = h("form", { onsubmit, oninput, onkeydown: once }, h("h2", { id: "dialog-title" }, title), fields, effect, message,
-    h("div", { class: "actions" }, button("Back", () => dialog.close()), submit));
-  const dialog = h("dialog", { "aria-labelledby": "dialog-title", class: isWide ? "wide" : null }, form);
-  dialog.addEventListener("close", () => {
-    if (confirmedDialog === forChange) confirmedDialog = null;
-    answer?.(false);
-    onClose?.();
-    dialog.remove();
-    (before.isConnected ? before : of("title")).focus();
-  });
-  document.body.append(dialog);
-  redraw();
-  dialog.showModal();
-  return { redraw, warn };
-}
-
-/** A labelled input for a form. */
-function field(label, name, props = {}, hint = null) {
-  return h("label", { class: "field" }, h("span", {}, label), h("input", { name, autocomplete: "off", ...props }),
-    hint && h("small", {}, hint));
-}
-
-/** Says once what was done, also to screen readers. */
-function notify(text) {
-  of("toast").textContent = text;
-  clearTimeout(notify.timer);
-  notify.timer = setTimeout(() => (of("toast").textContent = ""), 6000);
 }
 
 // ---- the token, the theme, the menu

@@ -1,7 +1,7 @@
 // Changes. Each has one idempotency key, which it keeps until its outcome is certain. No later change gets that key.
 
-/* global ask, call, h, Refused, takeConfirmedDialog */
-/* exported change, newKey */
+/* global ask, button, call, h, may, notify, of, refresh, Refused, sentences, takeConfirmedDialog */
+/* exported change, changeButton, newKey, quickButton */
 
 /** With these statuses, a node judges the request itself. It would have replayed an attempt that had taken effect. */
 const VERDICT_STATUSES = [400, 404, 409, 410, 412, 413, 415, 422];
@@ -11,15 +11,43 @@ const NO_VERDICT_CODES = ["frozen", "stopped", "replicas-differ", "route-not-fou
 const TEMPORARY_STATUSES = [429, 503, 507];
 
 /**
+ * A button that changes something, or false if the token may not use its route. `target` is `{route, id, scope}`, or a
+ * list of those. `scope` is the queue, the kind or the collection that the token must cover; the default is the first `id`.
+ *
+ * `press` gets one function `change(request)` for each target. There is no other way to send a change.
+ */
+function changeButton(name, target, press, options) {
+  const targets = [target].flat();
+  if (!targets.every(({ route, id, scope = [id].flat()[0] }) => may(route, scope))) return false;
+  const label = () => options?.label ?? `${of("title").textContent}: ${name}`;
+  const changes = targets.map(({ route, id }) => (request) => sendChange(route, { id, ...request }, label()));
+  return button(name, () => press(...changes), options);
+}
+
+/** A `changeButton` that needs no question. `target` can also have the options of `call`. It says `done` afterwards. */
+function quickButton(name, target, done, options) {
+  return changeButton(name, target, async (send) => {
+    await send(target).then(() => notify(done), (error) => notify(error.message));
+    await refresh();
+  }, options);
+}
+
+// TRANSITION: goes away when all pages use `changeButton`.
+const change = (route, request) => sendChange(route, request, of("title").textContent);
+
+/**
  * Sends a change, with the options of `call`. While the outcome is unknown, the dialog that the user has confirmed stays
  * locked, and each further confirmation sends the same request again. A change without a dialog opens one for that.
  * So the caller gets only a certain outcome, unless the user gives up.
  *
  * A change that `isInParts` is no transaction: even a refused attempt may have done a part of it.
  */
-async function change(route, { isInParts = false, headers = {}, ...request }) {
+async function sendChange(route, { isInParts = false, headers: given = {}, ...request }, label) {
   const dialog = takeConfirmedDialog();
   const key = dialog?.takeKey() ?? newKey();
+  const version = "if-none-match" in given ? null : (dialog?.version ?? null);
+  const headers = { ...(version !== null && { "if-match": `"${version}"` }), ...given };
+  const origin = { dialog, name: dialog?.name ?? label, address: location.hash };
   let isUnknown = false;
   for (;;) {
     try {
@@ -32,7 +60,7 @@ async function change(route, { isInParts = false, headers = {}, ...request }) {
         dialog?.returnKey(key);
         throw error;
       }
-      await waitForConfirmation(dialog, error, isInParts);
+      await waitForConfirmation(origin, error, isInParts);
     }
   }
 }
@@ -46,18 +74,30 @@ function mayHaveEffect(error, isInParts) {
 }
 
 /** Throws if the user gives up. It leaves out the text of `error`, which may say that nothing happened. */
-async function waitForConfirmation(dialog, error, isInParts) {
+async function waitForConfirmation({ dialog, name, address }, error, isInParts) {
   const doubt = isInParts ? "It may have been done, wholly or in part." : "It may have been done.";
   const answer = error instanceof Refused ? `the answer ${[error.status, error.code].filter(Boolean).join(" ")}` : "no answer";
   const text = `${doubt} The last attempt got ${answer}. Confirm again to find out. It will not be done twice.`;
-  const isConfirmed = await (dialog?.isOpen() ? dialog.askAgain(text) : askInNewDialog(text));
+  const hasLeft = () => location.hash !== address;
+  let isConfirmed = !hasLeft() && await (dialog?.isOpen ? dialog.askAgain(text) : askInNewDialog(name, text));
+  // The user has left the page, which closes its dialog, but has not given up.
+  if (!isConfirmed && hasLeft()) isConfirmed = await askInNotice(name, text);
   if (!isConfirmed) throw new Error(`${doubt} Check the result before you do it again.`, { cause: error });
 }
 
-const askInNewDialog = (text) => new Promise((resolve) => ask({
-  title: "The outcome is unknown", confirm: "Confirm", content: h("p", { class: "notice warn" }, text),
+const askInNewDialog = (subject, text) => new Promise((resolve) => ask({
+  subject, title: "The outcome is unknown", confirm: "Confirm", content: h("p", { class: "notice warn" }, text),
   act: () => resolve(true), onClose: () => resolve(false),
 }));
+
+/** The notice stays above every page until the user answers it. */
+function askInNotice(name, text) {
+  const { promise, resolve } = Promise.withResolvers();
+  const notice = h("div", { class: "notice warn" }, h("p", {}, h("strong", {}, sentences(name)), " ", text),
+    h("div", { class: "actions" }, button("Confirm again", () => resolve(true)), button("Dismiss", () => resolve(false))));
+  of("doubts").append(notice);
+  return promise.finally(() => notice.remove());
+}
 
 /** `crypto.randomUUID` exists only with TLS. */
 function newKey() {

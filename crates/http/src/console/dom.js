@@ -1,7 +1,7 @@
 // Elements, and how a page is brought up to date. Data only ever becomes text: nothing here parses markup.
 
 /* exported badge, button, card, count, duration, empty, facts, figure, h, millis, nodes, patch, problem, svg, table */
-/* exported time, words */
+/* exported sentences, time, wasPressedElsewhere, words */
 
 const SVG = "http://www.w3.org/2000/svg";
 const HANDLERS = ["onclick", "onsubmit", "oninput", "onchange", "onfocus", "onkeydown", "onpointermove", "onpointerleave"];
@@ -29,7 +29,7 @@ function build(element, props, children) {
 /** Elements and texts, from any nesting of them. */
 function nodes(children) {
   const present = [children].flat(Infinity).filter((child) => child !== null && child !== undefined && child !== false);
-  return present.map((child) => (child instanceof Node ? child : document.createTextNode(child)));
+  return present.map((child) => (child instanceof Node ? child : document.createTextNode(child.rawJSON ?? child)));
 }
 
 /**
@@ -99,19 +99,26 @@ const card = (title, ...children) =>
   h("section", { class: "card", "data-key": title }, h("h2", {}, title), ...children);
 const badge = (text, tone = "") => h("span", { class: `badge ${tone}` }, text);
 const empty = (text, hint = null) => h("div", { class: "empty" }, h("p", {}, text), hint && h("p", { class: "quiet" }, hint));
-const problem = (error) => h("p", { class: "notice bad", role: "alert" }, error.message);
+const problem = (error) => h("p", { class: "notice bad", role: "alert" }, sentences(error.message));
 const facts = (entries) =>
   h("dl", { class: "facts" }, entries.filter(Boolean).map(([term, value, tone]) =>
     h("div", { "data-key": term }, h("dt", {}, term), h("dd", { class: tone ?? null }, value ?? "–"))));
 
-/** A button that does not start its work twice. It keeps the focus, which `disabled` would take away. */
+/** The latest press of a button, while its work runs. */
+let press = null;
+const wasPressedElsewhere = () => press !== null && press.address !== location.hash;
+
+/** A button that changes nothing on the node; `changeButton` makes the others. It does not start its work twice. */
 function button(name, act, { label = null, style = "" } = {}) {
   const onclick = async ({ currentTarget: self }) => {
+    // `disabled` would take the focus away.
     if (self.getAttribute("aria-disabled") === "true") return;
     self.setAttribute("aria-disabled", "true");
+    const own = (press = { address: location.hash });
     try {
       await act();
     } finally {
+      if (press === own) press = null;
       self.removeAttribute("aria-disabled");
     }
   };
@@ -122,6 +129,9 @@ function button(name, act, { label = null, style = "" } = {}) {
 
 /** `partially_fulfilled` becomes `Partially fulfilled`. */
 const words = (name) => (name.charAt(0).toUpperCase() + name.slice(1)).replaceAll("_", " ");
+/** Joins texts, and makes each a whole sentence. The node's messages begin in lower case and have no full stop. */
+const sentences = (...texts) => texts.filter(Boolean).map((text) =>
+  text.trim().replace(/^[a-z](?=[a-z]*[ ,])/, (first) => first.toUpperCase()).replace(/(?<![.!?…]”?)$/, ".")).join(" ");
 const count = (number, one, many = `${one}s`) => `${number.toLocaleString()} ${number === 1 ? one : many}`;
 const figure = (number) => (number >= 100 ? Math.round(number).toLocaleString() : String(Number(number.toPrecision(3))));
 const millis = (seconds) => (seconds >= 1 ? `${figure(seconds)} s` : `${figure(seconds * 1000)} ms`);

@@ -31,10 +31,12 @@ use serde_json::json;
 const PAGE: &str = include_str!("page.html");
 const STYLE: &str = include_str!("style.css");
 /// The scripts before those of an app.
-const FRAME: [&str; 7] = [
+const FRAME: [&str; 9] = [
     include_str!("dom.js"),
     include_str!("api.js"),
     include_str!("changes.js"),
+    include_str!("edits.js"),
+    include_str!("dialogs.js"),
     include_str!("app.js"),
     include_str!("lists.js"),
     include_str!("charts.js"),

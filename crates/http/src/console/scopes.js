@@ -1,7 +1,7 @@
 // The console for a token with scopes. It shows only the pages, links and buttons that the token can use.
 
 /* global call, card, facts, field, h, link */
-/* exported completeQuery, isLimited, mayChange, mayOpen, readRights, removeUnusable, rights, STAND_INS, tokenPage */
+/* exported completeQuery, isLimited, may, mayOpen, readRights, removeUnusable, rights, STAND_INS, tokenPage */
 
 /** `token` has the name, the role and the scopes; it is `null` until the node has told them. */
 const rights = { token: null };
@@ -28,7 +28,17 @@ async function readRights() {
 }
 
 const isLimited = () => rights.token !== null && (rights.token.scopes.length > 0 || rights.token.role === "metrics");
-const mayChange = () => !isLimited() || ["write", "admin"].includes(rights.token.role);
+const matches = (pattern, name) => (pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === pattern);
+
+/** True if the token may use the route for the queue, the kind or the collection `name`; without one, for any name. */
+function may(route, name) {
+  const { paths, routes } = rights.token;
+  const [method, path] = route.split(" ");
+  const line = paths?.find((one) => matches(one.path, path) && (method === "GET" || !one.is_for_reading));
+  if (line?.is_allowed === false) return false;
+  return !routes || (routes[route] ?? []).some((pattern) => name === undefined || matches(pattern, name));
+}
+
 const patternsOf = (area) => rights.token.scopes.filter((scope) => scope.startsWith(`${area}:`)).map((scope) => scope.slice(area.length + 1));
 const covers = (area, name) => patternsOf(area).some((pattern) => (pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === pattern));
 const coversAll = (area) => patternsOf(area).includes("*");
