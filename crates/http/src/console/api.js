@@ -64,14 +64,14 @@ async function exchange(route, request) {
 }
 
 /** Like `JSON.parse`, but a number that JavaScript would round keeps its text, for `JSON.stringify` and for elements. */
-function parseExactly(text) {
+const parseExactly = (text) => JSON.parse(text, exactNumbers);
+
+/** Old browsers do not give the source. */
+function exactNumbers(key, value, { source } = {}) {
+  if (typeof value !== "number" || source === undefined) return value;
   const digits = (number) => number.replace(/e.*|\D/gi, "").replace(/^0+|0+$/g, "");
-  // Old browsers do not give the source.
-  return JSON.parse(text, (_, value, { source } = {}) => {
-    if (typeof value !== "number" || source === undefined) return value;
-    const isRounded = Math.abs(value) > Number.MAX_SAFE_INTEGER || digits(source) !== digits(String(value));
-    return isRounded ? JSON.rawJSON(source) : value;
-  });
+  const isRounded = Math.abs(value) > Number.MAX_SAFE_INTEGER || digits(source) !== digits(String(value));
+  return isRounded ? JSON.rawJSON(source) : value;
 }
 
 /** Saves an answer as a file, once all of it has arrived. A link could not send the token. */
