@@ -147,6 +147,23 @@ def test_a_deploy_keeps_a_rate_that_an_operator_has_set(lab, deploy):
     assert lab.app.sync.queues.get(lab.queue)["rate_per_second"] == 7
 
 
+@pytest.mark.parametrize("chosen", [7, None])
+def test_the_rate_of_an_operator_outlasts_a_restart_until_the_code_declares_another(lab, deploy, chosen):
+    queues = lab.app.sync.queues
+    assert deploy(queue=lab.queue, rate="2/s").stop() == 0
+    queues.configure(lab.queue, rate_per_second=chosen)
+    assert "which an operator has set" in deploy(queue=lab.queue, rate="2/s").text()
+    assert queues.get(lab.queue)["rate_per_second"] == chosen
+    assert "now has the rate 3/s" in deploy(queue=lab.queue, rate="3/s").text()
+    assert queues.get(lab.queue)["rate_per_second"] == 3
+
+
+def test_a_rate_that_returns_to_the_code_is_set_again(lab, deploy):
+    for declared, rate in [({"rate": "2/s"}, 2), ({}, None), ({"rate": "2/s"}, 2)]:
+        assert deploy(queue=lab.queue, **declared).stop() == 0
+        assert lab.app.sync.queues.get(lab.queue)["rate_per_second"] == rate
+
+
 def test_a_former_queue_is_left_to_a_worker_that_declares_it(lab, deploy):
     deploy(queue=lab.queue, rate="3/s")
     other = deploy(queue=f"{lab.queue}-new", rate="3/s")

@@ -312,6 +312,8 @@ class TaskInfo(TypedDict):
     key: NotRequired[str]
     handed_back: NotRequired[bool]
     scheduled_for: NotRequired[str]
+    parent_id: NotRequired[str]
+    job_of: NotRequired[str]
     next_attempt_at: NotRequired[str]
     deadline_at: NotRequired[str]
     worker: NotRequired[str]

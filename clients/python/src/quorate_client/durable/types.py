@@ -33,6 +33,8 @@ class Entry(TypedDict):
     winner: NotRequired[int]
     value: NotRequired[Json]
     error: NotRequired[Json]
+    rejected: NotRequired[bool]
+    """True for a reply that rejects its question."""
     attempts: int
     at: str
     """The time of its last change."""
@@ -85,6 +87,8 @@ class ActorInfo(_RunInfo):
     state: NotRequired[Json]
     waiting: int
     """Messages that have not taken effect."""
+    last_handled: NotRequired[int]
+    rejected: NotRequired[list[dict[str, Json]]]
     timers: list[dict[str, str]]
     last_error: NotRequired[Json]
     expires_at: NotRequired[str]

@@ -24,6 +24,7 @@ from ..consumer import DECLARATIONS
 from ..errors import DeclarationError, NotAllowedError, NotFoundError, VersionMismatchError
 from ..tasks.task import Task
 from ..values.keys import resource_name
+from . import rates
 
 log = logging.getLogger("quorate.worker")
 
@@ -105,7 +106,7 @@ async def _follow(app: Quorate, task: Task[..., Any, Any], before: Declaration |
     if before is None:
         return declaration
     if before["rate"] is not None and task.queue not in app.rates and before["queues"][0] not in app.rates:
-        await _remove_rate(app, before["queues"][0], before["rate"])
+        await rates.remove(app, before["queues"][0], before["rate"])
     now = int(time.time())
     for queue, since in (before["former"] | dict.fromkeys(before["queues"], now)).items():
         if queue not in queues and (now - since < FORMER_SECONDS or await _has_tasks(app, queue)):
@@ -176,14 +177,6 @@ async def _read(app: Quorate, module: str) -> tuple[Declarations, int]:
     except NotFoundError:
         return {}, 0
     return cast(Declarations, found), version
-
-
-async def _remove_rate(app: Quorate, queue: str, declared: float) -> None:
-    """A rate that an operator has set meanwhile stays."""
-    rate = (await app.queues.get(queue)).get("rate_per_second")
-    if rate is not None and abs(rate - declared) <= declared * 1e-9:
-        await app.queues.configure(queue, rate_per_second=None)
-        log.info("the queue `%s` has no rate any more, because no task declares one", queue)
 
 
 async def _target_of(app: Quorate, schedule: str) -> tuple[str, str]:

@@ -34,7 +34,7 @@ from ..errors import (
 )
 from ..tasks.names import find
 from ..transport.overload import outlasting_overload
-from . import declarations, former_queues, hook_names, lanes
+from . import declarations, former_queues, hook_names, lanes, rates
 from .functions import Failed, HandedBack, Outcome
 from .lease_requests import LeaseRequests
 from .leased import Holdings, Leased
@@ -175,7 +175,7 @@ class Worker:
         # Further workers often start because of a rush.
         with outlasting_overload():
             for queue, rate in self.app.rates.items():
-                await _log_refusal(f"the rate of `{queue}`", self.app.queues.configure(queue, rate_per_second=rate))
+                await _log_refusal(f"the rate of `{queue}`", rates.declare(self.app, queue, rate))
             for name, schedule in self.app.declared_schedules.items():
                 body = schedule.with_hooks(self.app.functions)
                 await _log_refusal(f"the schedule `{name}`", self.app.schedules.put(name, body))
