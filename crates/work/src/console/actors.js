@@ -1,7 +1,7 @@
 // Actors: their list, and one actor with its state, its timers and its buttons.
 
-/* global act, addPage, ask, button, callExactly, card, change, count, facts, field, h, json, link, notify, parseJson */
-/* global preview, readRuns, runBadge, runErrorLine, showRunError, showRuns, table, time */
+/* global addPage, ask, askAboutBusy, callExactly, card, changeButton, count, facts, field, h, json, link, parseJson */
+/* global preview, quickButton, readRuns, runBadge, runErrorLine, showRunError, showRuns, table, tellReply, time */
 
 const readActor = (id) => callExactly("GET /v1/actors/{kind}/{key}", { id });
 
@@ -30,9 +30,14 @@ function actorDetails({ attempts, status, last_error: error, waiting, timers }) 
 }
 
 function showActor(actor) {
-  const { status, last_error: error, timers } = actor;
+  const { status, last_error: error, timers, rejected = [] } = actor;
   return [
     error !== undefined && card(status === "blocked" ? "Why it is blocked" : "Last error", showRunError(error)),
+    rejected.length > 0 && card("Rejected messages", table("Rejected messages, newest first", rejected, (one) => one.message, [
+      ["Message", (one) => `Message ${one.message}`, "short"],
+      ["Reason", (one) => runErrorLine(one.error), "wide"],
+      ["Time", (one) => time(one.at, true), "number end"],
+    ])),
     card("State", json(actor.state)),
     timers.length > 0 && card("Timers", table("Timers", timers, (timer) => timer.name, [
       ["Timer", (timer) => timer.name],
@@ -52,39 +57,52 @@ function showActor(actor) {
   ];
 }
 
-function actorActions({ kind, key, status, waiting }) {
-  const id = [kind, key];
-  const skip = () => ask({
-    title: "Skip the first message?", confirm: "Skip", isDanger: true,
-    content: h("p", {}, "It has no effect, and the actor goes on with the next one. This cannot be undone."),
-    act: () => change("POST /v1/actors/{kind}/{key}/resume", { id, body: { skip: true } }),
-  });
-  const remove = () => ask({
-    title: `Delete ${key}?`, confirm: "Delete", isDanger: true,
-    content: h("p", {}, `Its state, its timers and ${count(waiting, "waiting message")} are lost. This cannot be undone.`),
-    act: async () => {
-      await change("DELETE /v1/actors/{kind}/{key}", { id });
-      location.hash = link(["actors"]);
-    },
-  });
+const canSkip = ({ status, waiting }) => status === "blocked" && waiting > 0;
+
+function actorActions(actor) {
+  const target = (route) => ({ route, id: [actor.kind, actor.key] });
+  const resume = target("POST /v1/actors/{kind}/{key}/resume");
   return [
-    status === "blocked" && [
-      button("Resume", () => act("POST /v1/actors/{kind}/{key}/resume", id, "The actor is queued again."), { style: "main" }),
-      button("Skip message", skip),
-    ],
-    button("Send message", () => askForMessage(id)),
-    button("Delete", remove),
+    actor.status === "blocked" && quickButton("Resume", resume, "The actor is queued again.", { style: "main" }),
+    canSkip(actor) && changeButton("Skip message", resume, (change) => askToSkip(actor, change)),
+    changeButton("Send message", target("POST /v1/actors/{kind}/{key}/calls/{method}"), (change) => askForMessage(actor, change)),
+    changeButton("Delete", target("DELETE /v1/actors/{kind}/{key}"), (change) => askToDeleteActor(actor, change)),
   ];
 }
 
-function askForMessage([kind, key]) {
+/** The options of `ask` that each dialog of an actor has. */
+const aboutActor = (actor) => ({ subject: `Actor ${actor.kind} ${actor.key}`, seen: actor, read: () => readActor([actor.kind, actor.key]) });
+
+function askToSkip(actor, change) {
   ask({
-    title: `Send a message to ${key}`, confirm: "Send",
+    ...aboutActor(actor), title: (seen) => `Skip message ${seen.last_handled + 1}?`, confirm: "Skip", isDanger: true,
+    factsOf: (seen) => [seen.created_at, seen.last_handled, canSkip(seen)], isPossible: canSkip,
+    content: (seen) => [
+      h("p", { class: "bad" }, runErrorLine(seen.last_error ?? "")),
+      h("p", {}, "The first message in the inbox has no effect, and its caller gets an error. The actor goes on with the next one. This cannot be undone."),
+    ],
+    act: () => change({ body: { skip: true } }),
+  });
+}
+
+function askToDeleteActor(actor, change) {
+  askAboutBusy({
+    ...aboutActor(actor), title: "Delete this actor?", confirm: "Delete", isDanger: true, factsOf: (seen) => seen.version, next: link(["actors"]),
+    content: (seen) => h("p", {}, `Its state, its timers and its inbox are lost. The inbox has ${count(seen.waiting, "message")} at present. This cannot be undone.`),
+    act: () => change(),
+  });
+}
+
+/** A message creates its actor, so the dialog checks that nobody has deleted this one. */
+function askForMessage(actor, change) {
+  const { kind, key } = actor;
+  ask({
+    ...aboutActor(actor), versionOf: null, factsOf: (seen) => seen.created_at, title: "Send a message", confirm: "Send",
     content: [field("Method", "method", { required: true }), field("Arguments", "args", { placeholder: "[]" }, "As a JSON list.")],
     act: async (form) => {
       const body = { args: parseJson("The arguments", form.get("args"), []) };
-      await change("POST /v1/actors/{kind}/{key}/calls/{method}", { id: [kind, key, form.get("method")], body });
-      notify("The message is sent.");
+      const { message } = await change({ id: [kind, key, form.get("method")], body });
+      tellReply("Message", "GET /v1/actors/{kind}/{key}/replies/{message}", [kind, key, message]);
     },
   });
 }

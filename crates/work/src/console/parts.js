@@ -1,7 +1,7 @@
 // Parts that several pages of tasks, queues, schedules and documents use.
 
-/* global badge, call, change, h, link, notify, readList, refresh, words */
-/* exported act, callExactly, callOf, json, queueLink, readQueues, taskBadge, taskLink, waited */
+/* global ask, badge, call, h, link, readList, words */
+/* exported askAboutBusy, callExactly, callOf, json, queueLink, readQueues, taskBadge, taskLink, waited */
 
 const TASK_TONES = { running: "accent", succeeded: "good", failed: "bad" };
 
@@ -32,8 +32,11 @@ function callOf(payload) {
 /** The queues by name. */
 const readQueues = () => readList("GET /v1/queues", {}, { key: "name" });
 
-/** Makes a change that needs no question, and says how it went. */
-async function act(route, id, done) {
-  await change(route, { id }).then(() => notify(done), (error) => notify(error.message));
-  await refresh();
+/**
+ * Like `ask`, for facts that may change faster than a person can confirm them. The dialog shows new facts only once,
+ * so its text must also hold for later ones.
+ */
+function askAboutBusy({ factsOf, ...options }) {
+  const isFirst = (seen) => JSON.stringify(factsOf(seen)) === JSON.stringify(factsOf(options.seen));
+  const dialog = ask({ ...options, factsOf: (one) => isFirst(dialog.seen) && factsOf(one) });
 }

@@ -1,12 +1,17 @@
 // Queues: their counts, workers and settings, and the queues that need a person.
 
-/* global addChart, addConcern, addPage, ask, badge, button, call, card, change, count, duration, empty, facts */
-/* global field, figure, h, link, moreCases, notify, openLink, pager, readQueues, showChart, table, waited, words, workerTable */
+/* global addChart, addConcern, addPage, badge, call, card, count, duration, empty, facts, figure, h, hasRequester */
+/* global link, moreCases, openLink, pager, queueActions, readList, readQueues, showChart, table, waited, words */
+/* global workerTable */
+/* exported leftOut, LIMITS, readQueue, readQueueWithFailures */
 
 const QUEUE_PAGE = 100;
 const COUNTED = ["scheduled", "queued", "running", "failed"];
 /** Time after which a queue without workers needs attention, in seconds. */
 const UNSERVED_SECONDS = 60;
+/** Maximum number of failed tasks that are read to find those that can be retried. */
+const FAILURES_READ_MAX = 1000;
+const RATE_UNITS = [["minute", 60], ["hour", 3600], ["day", 86_400]];
 /** The limits that the dialog changes: name, label, and the input's properties. */
 const LIMITS = [
   ["concurrency", "Tasks at once", { min: 1, max: 100000 }],
@@ -23,7 +28,9 @@ RATES.forEach(addChart);
 
 addPage({
   path: "queues", group: "Work", name: "Queues", icon: "M2.5 4h11M2.5 8h11M2.5 12h6.5", every_ms: 2000,
-  load: ([id], { after }) => (id === undefined ? call("GET /v1/queues", { query: { limit: QUEUE_PAGE, starting_after: after } }) : readQueue(id)),
+  load: ([id], { after }, before) => (id === undefined
+    ? call("GET /v1/queues", { query: { limit: QUEUE_PAGE, starting_after: after } })
+    : readQueueWithFailures(id, before)),
   head: (queue, [id]) => id !== undefined && {
     above: h("a", { href: link(["queues"]) }, "Queues"), title: queue.name, beside: queueBadge(queue), actions: queueActions(queue),
     below: queue.oldest_queued_at && `The oldest queued task has waited for ${oldestOf(queue)}.`,
@@ -65,74 +72,52 @@ function showQueues({ data, has_more }, query) {
 
 // ---- one queue
 
-function readQueue(id) {
-  return call("GET /v1/queues/{queue}", { id });
+const readQueue = (id) => call("GET /v1/queues/{queue}", { id });
+
+/** Adds `failures`, which counts the failed tasks by what a retry does with them. They are read again if their number changes. */
+async function readQueueWithFailures(id, before) {
+  const queue = await readQueue(id);
+  if (before?.counts.failed === queue.counts.failed) return { ...queue, failures: before.failures };
+  const { data, has_more } = await readList("GET /v1/tasks", { query: { queue: id, status: "failed" } }, { most: FAILURES_READ_MAX });
+  const retried = data.filter((task) => !hasRequester(task));
+  const failures = {
+    retried: retried.length, left: data.length - retried.length, hasUniqueKeys: retried.some((task) => task.unique_key), isPartial: has_more,
+  };
+  return { ...queue, failures };
+}
+
+/** A rate below one also gets the shortest unit of time that has a whole task. */
+function limitText(limit) {
+  if (limit === null || limit === undefined) return "No limit";
+  const shown = (number) => number.toLocaleString(undefined, { maximumSignificantDigits: number >= 1 ? 7 : 3 });
+  if (limit >= 1) return shown(limit);
+  const per = ([, seconds]) => Number((limit * seconds).toPrecision(3));
+  const unit = RATE_UNITS.find((one) => per(one) >= 1) ?? RATE_UNITS.at(-1);
+  return `${shown(limit)} (${shown(per(unit))} per ${unit[0]})`;
 }
 
 const handedBack = ({ handed_back: tasks, handed_back_reason: reason }) =>
   `Workers have handed back ${count(tasks, "task")} that they do not know${reason ? `: ${reason}` : "."}`;
 
+const leftOut = ({ left, isPartial }) =>
+  `${isPartial ? "At least " : ""}${count(left, "failed task")} cannot be retried here, because a workflow, an actor or a job has the outcome.`;
+
 function showQueue(queue) {
   const { name, workers, lease, retry, retention } = queue;
   return [
     queue.handed_back > 0 && h("p", { class: "notice warn", "data-key": "handed back" }, handedBack(queue)),
+    queue.failures.left > 0 && h("p", { class: "notice", "data-key": "failures" }, leftOut(queue.failures), " Open ",
+      h("a", { href: link(["tasks"], { queue: name, status: "failed" }) }, "a failed task"), " to see which."),
     card("Tasks", facts(COUNTED.map((status) => [words(status), countLink(queue, status)]))),
     card("Workers", workers.length === 0 ? empty("No worker has asked for tasks lately.") : workerTable(workers)),
     card("Settings", facts([
-      ...LIMITS.map(([key, label]) => [label, queue[key]?.toLocaleString() ?? "No limit"]),
+      ...LIMITS.map(([key, label]) => [label, limitText(queue[key])]),
       ["Lease", lease ?? "1m (default)"],
       ["Attempts", retry.attempts_max ?? "10 (default)"],
       ["Ended tasks are kept for", retention ?? "24h (default)"],
     ])),
     h("p", { "data-key": "tasks" }, h("a", { href: link(["tasks"], { queue: name }) }, "All tasks of this queue")),
   ];
-}
-
-function queueActions(queue) {
-  const { name: id, counts, paused } = queue;
-  const waiting = counts.scheduled + counts.queued;
-  const retryFailed = () => ask({
-    title: `Retry ${count(counts.failed, "failed task")}?`, confirm: "Retry",
-    content: h("p", {}, `All failed tasks of ${id} run again.`),
-    act: () => change("POST /v1/queues/{queue}/retry-failed", { id }).then(() => notify("The failed tasks are being queued again.")),
-  });
-  const purge = () => ask({
-    title: `Purge ${count(waiting, "waiting task")}?`, confirm: "Purge", isDanger: true,
-    content: h("p", {}, `The scheduled and queued tasks of ${id} are cancelled. Running tasks go on. This cannot be undone.`),
-    act: () => change("POST /v1/queues/{queue}/purge", { id }).then(() => notify("The queue is being purged.")),
-  });
-  const toggle = () => ask({
-    title: paused ? `Resume ${id}?` : `Pause ${id}?`, confirm: paused ? "Resume" : "Pause",
-    content: h("p", {}, paused ? "Workers get its tasks again." : "Workers get no more of its tasks. Running tasks go on, and new ones wait."),
-    act: () => configure(id, { paused: !paused }),
-  });
-  return [
-    counts.failed > 0 && button("Retry failed", retryFailed, { style: "main" }),
-    button(paused ? "Resume" : "Pause", toggle),
-    button("Set limits", () => askForLimits(queue)),
-    waiting > 0 && button("Purge", purge),
-  ];
-}
-
-function askForLimits(queue) {
-  const limitOf = (text) => (text === "" ? null : Number(text));
-  ask({
-    title: `Limits of ${queue.name}`, confirm: "Save",
-    content: [
-      h("p", {}, "They hold for all workers together."),
-      LIMITS.map(([key, label, props]) => field(label, key, { type: "number", value: queue[key], placeholder: "No limit", ...props })),
-    ],
-    act: (form) => configure(queue.name, Object.fromEntries(LIMITS.map(([key]) => [key, limitOf(form.get(key))]))),
-  });
-}
-
-/** `PUT` replaces all settings, so it repeats the present ones, on condition that nobody has changed them. */
-async function configure(id, changes) {
-  const queue = await call("GET /v1/queues/{queue}", { id });
-  const names = ["paused", "lease", "retry", "retention", ...LIMITS.map(([key]) => key)];
-  const body = { ...Object.fromEntries(names.map((name) => [name, queue[name]])), ...changes };
-  const headers = queue.version === 0 ? { "if-none-match": "*" } : { "if-match": `"${queue.version}"` };
-  await change("PUT /v1/queues/{queue}", { id, body, headers });
 }
 
 // Failed tasks are among the dead letters.

@@ -49,7 +49,8 @@ function showJournal(run, entries) {
     ending !== undefined && row("end", ending, words(run.status), run.updated_at, run.updated_at));
 }
 
-function entryTone({ status, error }) {
+function entryTone({ status, error, rejected }) {
+  if (rejected) return "bad";
   if (status === "open") return error === undefined ? "accent" : "warn";
   return { failed: "bad", timeout: "warn", cancelled: "warn" }[status] ?? "";
 }
@@ -59,7 +60,7 @@ function describeEntry(entry) {
   if (name.startsWith(PATCH_PREFIX)) return [name.slice(PATCH_PREFIX.length), h("small", {}, `Patch of version ${value}`)];
   const outcome = error === "in progress" && status === "open" ? error : { failed: "failed", timeout: "timed out", cancelled: "cancelled", open: { step: "retrying", child: "in progress" }[type] }[status];
   const parts = [
-    type === "wait" ? describeWait(entry) : { step: "Step", send: value === undefined ? "Message" : "Reply" }[type] ?? describeChild(child),
+    type === "wait" ? describeWait(entry) : { step: "Step", send: describeSend(entry) }[type] ?? describeChild(child),
     outcome,
     value?.$quorate === "question" && `question ${value.number}`,
     type === "step" && attempts > 0 && (attempts > 1 || status === "open") && count(attempts, "attempt"),
@@ -71,6 +72,11 @@ function describeEntry(entry) {
     value !== undefined && value !== null && showValue("Value", JSON.stringify(value), value),
     error !== undefined && error !== outcome && h("details", {}, h("summary", { class: "quiet" }, runErrorLine(error)), showRunError(error)),
   ];
+}
+
+function describeSend({ value, rejected }) {
+  if (rejected) return "Question rejected";
+  return value === undefined ? "Message" : "Reply";
 }
 
 function describeChild(child) {

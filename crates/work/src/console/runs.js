@@ -1,11 +1,15 @@
 // Parts that the pages of workflows and of actors use, and the blocked runs that need a person.
 
-/* global act, addConcern, badge, button, call, callExactly, callOf, choice, empty, errorSummary, exactNumbers, field */
-/* global filters, h, link, LIST_MAX, moreCases, openLink, PAGE, pager, partNotice, showError, table, words */
-/* exported inputText, parseJson, readRuns, runBadge, runErrorLine, runLink, showRunError, showRuns */
+/* global addConcern, badge, call, callExactly, callOf, choice, coversAll, empty, errorSummary, field, filters, h */
+/* global isLimited, link, LIST_MAX, moreCases, namesOf, notify, openLink, PAGE, pager, parseExactly, partNotice */
+/* global quickButton, sentences, showError, table, words */
+/* exported inputText, parseJson, readKinds, readRuns, RUN_TYPES, runBadge, runErrorLine, runLink, showRunError, showRuns */
+/* exported tellReply */
 
 /** Maximum number of characters of an error in a list. The page of its run shows all of it. */
 const ERROR_LINE_MAX = 400;
+/** Time for which the console waits for a reply. It is shorter than the timeout of a request. */
+const REPLY_WAIT_SECONDS = 5;
 const RUN_TONES = { running: "accent", succeeded: "good", failed: "bad", blocked: "bad" };
 
 /** The page of each type of run, and the statuses that it lists. */
@@ -47,18 +51,39 @@ function inputText(input) {
 /** Reads JSON that a person has typed. Its numbers keep all their digits. */
 function parseJson(label, text, whenEmpty) {
   try {
-    return text.trim() === "" ? whenEmpty : JSON.parse(text, exactNumbers);
+    return text.trim() === "" ? whenEmpty : parseExactly(text);
   } catch {
     throw new Error(`${label} must be JSON. A text needs double quotes.`);
   }
 }
 
+/** Says what becomes of a message or a question. `id` is the kind, the key and the number. */
+async function tellReply(noun, route, id) {
+  const name = `${noun} ${id[2]} to ${id[1]}`;
+  notify(`${name} is stored, and has no reply yet.`);
+  try {
+    const { result } = await callExactly(route, { id, headers: { prefer: `wait=${REPLY_WAIT_SECONDS}` } });
+    if (result !== undefined) notify(`${name} has the reply ${JSON.stringify(result).slice(0, ERROR_LINE_MAX)}`);
+  } catch (error) {
+    if (error.code === "actor-rejected") notify(`${name} was rejected: ${runErrorLine(error.problem.error)}`);
+    else notify(sentences(`${name} is stored.`, error.message));
+  }
+}
+
 // ---- lists
+
+/** The kinds of one type that the token covers, with their counts. */
+async function readKinds(type) {
+  const area = RUN_TYPES[type].page;
+  const read = (kind) => call("GET /v1/runs/kinds", { query: { type, kind } });
+  if (!isLimited() || coversAll(area)) return read();
+  const readOne = async (kind) => (await read(kind)).data[0] ?? { kind, counts: {} };
+  return { data: await Promise.all(namesOf(area).map(readOne)), has_more: false };
+}
 
 /** A page of runs from `list`, or the runs with the key that is searched for, from `read`. */
 async function readRuns(type, { kind, status, key, after }, list, read) {
-  const { data: allKinds, has_more: hasMoreKinds } = await call("GET /v1/runs/kinds");
-  const kinds = allKinds.filter((one) => one.type === type);
+  const { data: kinds, has_more: hasMoreKinds } = await readKinds(type);
   if (!key) return { ...await list({ status, limit: PAGE, starting_after: after }), kinds, hasMoreKinds };
   const isMissing = (error) => [400, 404, 422].includes(error.status);
   const find = (name) => read([name, key]).then((run) => [run], (error) => (isMissing(error) ? [] : Promise.reject(error)));
@@ -105,7 +130,7 @@ async function blockedCases(type, listRoute, resumeRoute) {
   return blocked.data.map(({ id, kind, key, error, last_error, updated_at }) => ({
     key: id, what: [key, h("small", {}, `${words(type)} ${kind}`)], why: runErrorLine(error ?? last_error ?? ""), since: updated_at,
     actions: [
-      button("Resume", () => act(resumeRoute, [kind, key], `${key} is queued again.`), { label: `Resume ${key}` }),
+      quickButton("Resume", { route: resumeRoute, id: [kind, key] }, `${key} is queued again.`, { label: `Resume ${key}` }),
       openLink(RUN_TYPES[type].page, kind, key),
     ],
   })).concat(moreCases(blocked, `blocked ${RUN_TYPES[type].page}`, link([RUN_TYPES[type].page], { status: "blocked" })));

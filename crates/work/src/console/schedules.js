@@ -1,18 +1,21 @@
 // Schedules: the times at which tasks are enqueued.
 
-/* global act, addConcern, addPage, ask, badge, button, call, callExactly, callOf, card, change, empty, facts, h, json */
-/* global link, moreCases, openLink, PAGE, pager, queueLink, readList, readQueues, table, taskLink, time, words */
+/* global addConcern, addPage, ask, askAboutBusy, badge, call, callExactly, callOf, card, changeButton, choice, empty */
+/* global facts, filters, h, json, link, moreCases, namesOf, openLink, PAGE, pager, preview, queueLink, quickButton */
+/* global readList, readQueues, table, taskLink, time, words */
 
 addPage({
   path: "schedules", group: "Work", name: "Schedules", icon: "M8 14A6 6 0 1 0 8 2a6 6 0 0 0 0 12ZM8 4.8V8l2.2 1.4",
-  load: ([id], { after }) => (id === undefined
-    ? readSchedules({ limit: PAGE, starting_after: after })
-    : callExactly("GET /v1/schedules/{name}", { id }).then(async (schedule) => (await withProblems([schedule]))[0])),
+  load: ([id], { after, queue }) => (id === undefined
+    ? readSchedules({ queue, limit: PAGE, starting_after: after })
+    : readSchedule(id).then(async (schedule) => (await withProblems([schedule]))[0])),
   head: (schedule, [id]) => id !== undefined && {
     above: h("a", { href: link(["schedules"]) }, "Schedules"), title: schedule.name, beside: scheduleBadge(schedule), actions: scheduleActions(schedule),
   },
   show: (data, [id], query) => (id === undefined ? showSchedules(data, query) : showSchedule(data)),
 });
+
+const readSchedule = (id) => callExactly("GET /v1/schedules/{name}", { id });
 
 async function readSchedules(query) {
   const page = await callExactly("GET /v1/schedules", { query });
@@ -58,8 +61,9 @@ function showSchedules({ data, has_more }, query) {
     return [h("span", { class: "line" }, name ?? text), h("small", { class: "line" }, `Queue ${task.queue}`)];
   };
   return [
+    query.queue && queueFilter(query.queue),
     h("div", { "data-key": "schedules" }, data.length === 0
-      ? empty("No schedules yet.", "A schedule enqueues a task at certain times.")
+      ? empty(query.queue || query.after ? "No schedule matches." : "No schedules yet.", "A schedule enqueues a task at certain times.")
       : table("Schedules", data, (schedule) => schedule.name, [
         ["Schedule", (schedule) => h("a", { href: link(["schedules", schedule.name]) }, schedule.name)],
         ["State", scheduleBadge],
@@ -70,6 +74,12 @@ function showSchedules({ data, has_more }, query) {
       ], "linked")),
     pager("schedules", query, has_more && data.at(-1).name, ["First schedules", "More schedules"]),
   ];
+}
+
+/** A token with scopes lists the schedules of one queue at a time. */
+function queueFilter(queue) {
+  const choose = (asked) => (location.hash = link(["schedules"], asked));
+  return filters(choose, choice("Queue", "queue", [...new Set(["", ...namesOf("queues"), queue])].map((name) => [name, name || "Any"]), queue));
 }
 
 function showSchedule(schedule) {
@@ -87,26 +97,46 @@ function showSchedule(schedule) {
   ];
 }
 
-function scheduleActions({ name: id, paused }) {
-  const run = () => ask({
-    title: `Run ${id} now?`, confirm: "Run",
-    content: h("p", {}, "Its task is enqueued once more. The regular times stay."),
-    act: () => change("POST /v1/schedules/{name}/trigger", { id }),
-  });
-  const remove = () => ask({
-    title: `Delete ${id}?`, confirm: "Delete", isDanger: true,
-    content: h("p", {}, "It enqueues no more tasks. A worker that declares this schedule creates it again when it starts."),
-    act: async () => {
-      await change("DELETE /v1/schedules/{name}", { id });
-      location.hash = link(["schedules"]);
-    },
-  });
+function scheduleActions(schedule) {
+  const { name: id, paused, next_run_at: next } = schedule;
+  const target = (route) => ({ route, id, scope: schedule.task.queue });
   return [
-    button("Run now", run, { style: "main" }),
-    paused ? button("Resume", () => act("POST /v1/schedules/{name}/resume", id, `${id} is resumed.`))
-      : button("Pause", () => act("POST /v1/schedules/{name}/pause", id, `${id} is paused.`)),
-    button("Delete", remove),
+    changeButton("Run now", target("POST /v1/schedules/{name}/trigger"), (change) => askToTrigger(schedule, change), { style: "main" }),
+    paused && quickButton("Resume", target("POST /v1/schedules/{name}/resume"), `${id} is resumed.`),
+    next !== undefined && quickButton("Pause", target("POST /v1/schedules/{name}/pause"), `${id} is paused.`),
+    changeButton("Delete", target("DELETE /v1/schedules/{name}"), (change) => askToDeleteSchedule(schedule, change)),
   ];
+}
+
+/** The version of a schedule also changes at each of its times, so its dialogs compare this. */
+const planOf = ({ created_at, cron, timezone, every, at, task }) => [created_at, cron, timezone, every, at, task];
+
+function planFacts(schedule) {
+  const { name, text } = callOf(schedule.task.payload);
+  return facts([
+    ["When", timingOf(schedule)],
+    ["Task", preview(name === null ? text : `${name}(${text})`)],
+    ["Queue", schedule.task.queue],
+    ["Last run", time(schedule.last_run_at, true)],
+  ]);
+}
+
+function askToTrigger(schedule, change) {
+  askAboutBusy({
+    title: `Run ${schedule.name} now?`, confirm: "Run",
+    seen: schedule, read: () => readSchedule(schedule.name), factsOf: (seen) => [planOf(seen), seen.last_task_id],
+    content: (seen) => [planFacts(seen), h("p", {}, "Its task is enqueued once more. The regular times stay.")],
+    act: () => change(),
+  });
+}
+
+function askToDeleteSchedule(schedule, change) {
+  ask({
+    title: `Delete ${schedule.name}?`, confirm: "Delete", isDanger: true, next: link(["schedules"]),
+    seen: schedule, read: () => readSchedule(schedule.name), factsOf: planOf,
+    content: (seen) => [planFacts(seen), h("p", {}, "It enqueues no more tasks. A worker that declares this schedule creates it again when it starts.")],
+    act: () => change(),
+  });
 }
 
 addConcern({

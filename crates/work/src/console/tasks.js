@@ -1,9 +1,9 @@
-// Tasks: their list, and one task with its arguments, its result and its error.
+// Tasks: their page, their list and their search.
 
-/* global act, addPage, ask, attempt, button, callExactly, callOf, card, change, choice, count, duration, empty, facts */
-/* global field, filters, h, json, link, millis, PAGE, pager, queueLink, readQueues, showError, table, taskBadge, time */
-/* global errorSummary, frame, partNotice, refresh, waited, words, workerLink */
-/* exported hasEnded, preview, span, taskTable */
+/* global addPage, attempt, button, callExactly, callOf, choice, count, duration, empty, errorSummary, field, filters */
+/* global frame, h, link, may, millis, PAGE, pager, partNotice, readQueues, readTask, refresh, showTask, table */
+/* global taskActions, taskBadge, time, waited, words, workerLink */
+/* exported preview, runTimeOf, span, taskTable, workerOf */
 
 const TASK_STATUSES = ["scheduled", "queued", "running", "succeeded", "failed", "cancelled"];
 /** The API filters only by queue and status, so a search reads tasks. It shows its progress after so many. */
@@ -17,7 +17,7 @@ addPage({
     return frame.data?.isSearching && frame.error === null ? 0 : undefined;
   },
   load: async ([id], query, before) => {
-    if (id !== undefined) return callExactly("GET /v1/tasks/{id}", { id });
+    if (id !== undefined) return readTask(id);
     // A long search does not begin again by itself.
     if (before?.isSearching) return { ...before, ...await searchTasks(query, before) };
     if (before?.searched > SEARCH_STEP) return before;
@@ -35,39 +35,59 @@ addPage({
 /** A page of tasks. `next` is the task after which the following page begins. */
 async function findTasks(query) {
   const { find = "", after } = query;
-  if (/^tsk_[\w.-]+$/.test(find)) {
-    const task = await callExactly("GET /v1/tasks/{id}", { id: find }).catch((error) => (error.status === 404 ? null : Promise.reject(error)));
-    if (task !== null) return { data: [task], next: null };
+  const queueOfId = /^tsk_([\w.-]+)\.\w+$/.exec(find)?.[1];
+  if (queueOfId !== undefined && may("GET /v1/tasks/{id}", queueOfId)) {
+    const task = await readTask(find).catch((error) => (error.status === 404 ? null : Promise.reject(error)));
+    if (task !== null && isAsked(task, query)) return { data: [task], next: null };
   }
   return searchTasks(query, { data: [], next: after, searched: 0 });
 }
 
 /** Takes one more step of a search. `isSearching` stays true until the page is full or the list has ended. */
-async function searchTasks({ queue, status, find = "" }, before) {
+async function searchTasks(query, before) {
+  const { queue, status, find, worker } = query;
   const data = [...before.data];
   let { next, searched } = before;
   while (next !== null && data.length < PAGE && searched < before.searched + SEARCH_STEP) {
-    const page = await callExactly("GET /v1/tasks", { query: { queue, status, limit: find ? 100 : PAGE, starting_after: next } });
-    data.push(...page.data.filter((task) => mentions(task, find)));
+    const page = await callExactly("GET /v1/tasks", { query: { queue, status, limit: find || worker ? 100 : PAGE, starting_after: next } });
+    data.push(...page.data.filter((task) => isAsked(task, query)));
     searched += page.data.length;
     next = page.has_more ? page.data.at(-1).id : null;
   }
   return { data, next, searched, isSearching: next !== null && data.length < PAGE, searched_at: new Date().toISOString() };
 }
 
-function mentions({ id, payload, result, last_error, last_attempt, worker, key, unique_key }, text) {
-  const parts = [id, JSON.stringify(payload), JSON.stringify(result), last_error, worker ?? last_attempt?.worker, key, unique_key];
-  return parts.some((part) => part?.toLowerCase().includes(text.toLowerCase()));
+function isAsked(task, { queue, status, worker, find }) {
+  const passes = (asked, value) => !asked || asked === value;
+  return passes(queue, task.queue) && passes(status, task.status) && passes(worker, workerOf(task)) && (!find || mentions(task, find));
+}
+
+/** A text is found as its reader gets it, and also as the console shows it, with the escapes of JSON. */
+function mentions(task, text) {
+  const { id, payload, result, last_error, key, unique_key } = task;
+  const shown = [JSON.stringify(payload), JSON.stringify(result), callOf(payload).text];
+  const wanted = fold(text);
+  return [id, last_error, workerOf(task), key, unique_key, ...shown, ...textsIn([payload, result])].some((part) => part && fold(part).includes(wanted));
+}
+
+/** A search field has no line breaks or tabs, so any white space counts as one space. */
+const fold = (text) => text.normalize().toLowerCase().replace(/\s+/g, " ");
+
+/** All texts and names of members in a JSON value. */
+function textsIn(value) {
+  if (typeof value === "string") return [value];
+  if (Array.isArray(value)) return value.flatMap(textsIn);
+  return Object.entries(value ?? {}).flatMap(([name, member]) => [name, ...textsIn(member)]);
 }
 
 function showTasks(found, query) {
   const { data, next, queues, hasMoreQueues, isSearching } = found;
-  const { queue = "", status = "", find = "", after } = query;
+  const { queue = "", status = "", find = "", worker = "", after } = query;
   const search = (asked) => {
-    location.hash = link(["tasks"], { ...asked, find: asked.find.trim(), status });
+    location.hash = link(["tasks"], { ...asked, find: asked.find.trim(), status, worker });
   };
   const tab = (value) => h("a", { href: link(["tasks"], { ...query, status: value, after: "" }), "aria-current": value === status ? "page" : null }, words(value || "all"));
-  const nothing = [queue, status, find, after].some(Boolean)
+  const nothing = [queue, status, find, worker, after].some(Boolean)
     ? !isSearching && empty("No task matches.")
     : empty("No tasks yet.", "New tasks appear here by themselves.");
   return [
@@ -75,7 +95,8 @@ function showTasks(found, query) {
     filters(search,
       field("Search", "find", { type: "search", value: find, placeholder: "Id, name, argument, result, error or worker" }),
       choice("Queue", "queue", [...new Set(["", ...queues, queue])].map((name) => [name, name || "Any"]), queue),
-      (queue || find) !== "" && h("a", { href: link(["tasks"], { status }) }, "Clear")),
+      (queue || find || worker) !== "" && h("a", { href: link(["tasks"], { status }) }, "Clear")),
+    worker !== "" && h("p", { "data-key": "worker", class: "quiet" }, "Only tasks whose last attempt was on ", workerLink(worker), "."),
     hasMoreQueues && partNotice("queues"),
     searchProgress(found),
     h("div", { "data-key": "tasks" }, data.length === 0 ? nothing : taskTable(data)),
@@ -121,62 +142,4 @@ function outcomeOf({ status, result, last_error: error, next_attempt_at: next })
   if (status === "running") return null;
   if (error !== undefined) return preview(errorSummary(error), "bad");
   return next && h("span", { class: "quiet" }, "Starts ", time(next, true));
-}
-
-// ---- one task
-
-const hasEnded = ({ status }) => ["succeeded", "failed", "cancelled"].includes(status);
-
-function showTask(task) {
-  const { name, text } = callOf(task.payload);
-  return [
-    task.last_error !== undefined && card(task.status === "failed" ? "Error" : "Last error", showError(task.last_error)),
-    task.result !== undefined && card("Result", json(task.result)),
-    name === null ? card("Payload", json(task.payload)) : card("Arguments", h("div", { class: "stack tight" },
-      h("pre", { class: "text", tabindex: 0 }, `${name}(${text})`),
-      h("details", {}, h("summary", { class: "quiet" }, "Payload"), json(task.payload)))),
-    card("Details", taskFacts(task)),
-  ];
-}
-
-function taskFacts(task) {
-  const at = (label, value) => value && [label, time(value, true)];
-  return facts([
-    ["Queue", queueLink(task.queue)],
-    ["Attempts", `${task.attempts} of ${task.attempts_max}`],
-    ["Priority", task.priority],
-    task.key && ["Key", task.key],
-    task.unique_key && ["Unique key", task.unique_key],
-    workerOf(task) !== undefined && ["Worker", workerLink(workerOf(task))],
-    at("Scheduled for", task.scheduled_for),
-    at("Created", task.created_at),
-    at(task.attempts > 1 ? "Last attempt started" : "Started", task.last_attempt?.started_at),
-    task.last_attempt && ["Run time", runTimeOf(task)],
-    at(hasEnded(task) ? "Ended" : "Last change", task.updated_at),
-    hasEnded(task) && ["From creation to end", span(task.created_at, task.updated_at)],
-    at("Next attempt", task.next_attempt_at),
-    at("Lease ends", task.lease_until),
-    at("Deadline", task.deadline_at),
-  ]);
-}
-
-function taskActions(task) {
-  const { id, status } = task;
-  const cancel = () => ask({
-    title: "Cancel this task?", confirm: "Cancel task", isDanger: true,
-    content: h("p", {}, status === "running" ? "Its worker is told to stop. Work that it has already done stays done." : "It will not run."),
-    act: () => change("POST /v1/tasks/{id}/cancel", { id }),
-  });
-  const remove = () => ask({
-    title: "Delete this task?", confirm: "Delete", isDanger: true,
-    content: h("p", {}, "Its result and its error are lost. This cannot be undone."),
-    act: async () => {
-      await change("DELETE /v1/tasks/{id}", { id });
-      location.hash = link(["tasks"]);
-    },
-  });
-  return [
-    status === "failed" && button("Retry", () => act("POST /v1/tasks/{id}/retry", id, "The task is queued again."), { style: "main" }),
-    hasEnded(task) ? button("Delete", remove) : button("Cancel task", cancel),
-  ];
 }

@@ -1,8 +1,8 @@
 // Workflows: their list, and one run with its timeline and its buttons.
 
-/* global act, addPage, ask, button, callExactly, card, change, count, facts, field, h, hasEnded, json, link, notify */
-/* global oldest, parseJson, preview, readJournal, readRuns, runBadge, runErrorLine, runLink, showJournal, showRunError */
-/* global readOutput, showOutput, showRuns, showStored, span, time */
+/* global addPage, ask, callExactly, card, changeButton, count, facts, field, h, hasEnded, json, link, notify, oldest */
+/* global parseJson, preview, quickButton, readJournal, readOutput, readRuns, runBadge, runErrorLine, runLink */
+/* global sentences, showJournal, showOutput, showRunError, showRuns, showStored, span, tellReply, time */
 
 /** From this number of entries on, `ctx.should_restart` is true. */
 const RESTART_ENTRIES = 800;
@@ -65,66 +65,83 @@ function showWorkflow({ run, entries, output }) {
 }
 
 function workflowActions(run) {
-  const id = [run.kind, run.key];
-  if (hasEnded(run)) return button("Delete", () => askToDeleteWorkflow(id));
+  const target = (route) => ({ route, id: [run.kind, run.key] });
+  const asking = (name, route, open) => changeButton(name, target(route), (change) => open(run, change));
+  if (hasEnded(run)) return asking("Delete", "DELETE /v1/workflows/{kind}/{key}", askToDeleteWorkflow);
   return [
-    run.status === "blocked" && button("Resume", () => act("POST /v1/workflows/{kind}/{key}/resume", id, "The workflow is queued again."), { style: "main" }),
-    button("Send signal", () => askForSignal(run)),
-    button("Ask", () => askQuestion(run)),
-    button("Cancel workflow", () => askToCancelWorkflow(run)),
+    run.status === "blocked" && quickButton("Resume", target("POST /v1/workflows/{kind}/{key}/resume"), "The workflow is queued again.", { style: "main" }),
+    asking("Send signal", "POST /v1/workflows/{kind}/{key}/signals/{name}", askForSignal),
+    asking("Ask", "POST /v1/workflows/{kind}/{key}/calls/{name}", askQuestion),
+    asking("Cancel workflow", "POST /v1/workflows/{kind}/{key}/cancel", askToCancelWorkflow),
   ];
 }
 
-function askForSignal({ kind, key, waiting_for }) {
+const awaitedSignals = (run) => run.waiting_for.filter((one) => one.type === "signal").map((one) => one.name);
+
+/** The options of `ask` that each dialog of a workflow has. A key can start a new run, which has another `created_at`. */
+const aboutWorkflow = (run, factsOf) => ({
+  subject: `Workflow ${run.kind} ${run.key}`, seen: run, read: () => readWorkflow([run.kind, run.key]),
+  factsOf: (seen) => [seen.created_at, hasEnded(seen), factsOf(seen)], isPossible: (seen) => hasEnded(seen) === hasEnded(run),
+});
+
+function awaitedText(run) {
+  const names = awaitedSignals(run);
+  return h("p", {}, names.length === 0 ? "It waits for no signal at present." : `It waits for ${names.map((name) => `“${name}”`).join(" or ")}.`);
+}
+
+const signalIn = (form, { kind, key }) => ({ id: [kind, key, form.get("name")], body: parseJson("The data", form.get("data"), null) });
+
+function askForSignal(run, change) {
   ask({
-    title: `Send a signal to ${key}`, confirm: "Send",
-    content: [
-      field("Name", "name", { required: true, value: waiting_for.find((one) => one.type === "signal")?.name }),
+    ...aboutWorkflow(run, awaitedSignals), versionOf: null, title: "Send a signal", confirm: "Send",
+    content: (seen) => [
+      awaitedText(seen),
+      field("Name", "name", { required: true, value: awaitedSignals(seen)[0] }),
       field("Data", "data", { placeholder: "null" }, "As JSON. The signal is kept until the workflow takes it."),
     ],
-    act: async (form) => {
-      const body = parseJson("The data", form.get("data"), null);
-      await change("POST /v1/workflows/{kind}/{key}/signals/{name}", { id: [kind, key, form.get("name")], body });
-      notify("The signal is sent.");
-    },
+    act: (form) => change(signalIn(form, run)).then(() => notify("The signal is sent.")),
   });
 }
 
-function askQuestion({ kind, key, waiting_for }) {
+/** A wait for a signal also takes a question with its name, and the node cannot tell which of them the code expects. */
+function askQuestion(run, change) {
   ask({
-    title: `Ask ${key}`, confirm: "Send question",
+    ...aboutWorkflow(run, awaitedSignals), versionOf: null, title: "Ask a question", confirm: "Send question",
     content: [
-      field("Name", "name", { required: true, value: waiting_for.find((one) => one.type === "signal")?.name }),
+      field("Name", "name", { required: true }, "The name under which the workflow's code takes the question."),
       field("Data", "data", { placeholder: "null" }, "As JSON. The reply appears in the timeline."),
     ],
+    preview: (form, seen) => (awaitedSignals(seen).includes(form.get("name"))
+      ? "The workflow waits for this name, and goes on with this data. If its code expects a signal there, you get no reply."
+      : "The question is kept until the workflow takes it."),
     act: async (form) => {
-      const body = parseJson("The data", form.get("data"), null);
-      const { message } = await change("POST /v1/workflows/{kind}/{key}/calls/{name}", { id: [kind, key, form.get("name")], body });
-      notify(`Question ${message} is sent.`);
+      const { message } = await change(signalIn(form, run));
+      tellReply("Question", "GET /v1/workflows/{kind}/{key}/replies/{message}", [run.kind, run.key, message]);
     },
   });
 }
 
-function askToCancelWorkflow({ kind, key, status }) {
-  const effect = (form) => {
+function askToCancelWorkflow(run, change) {
+  const effect = (form, { status, cancel_requested: wasCancelled }) => {
     if (form.has("force")) return "The workflow ends at once. Nothing that it has done is undone.";
-    const clean = "The workflow finishes a running step, and then runs its compensations.";
-    return status === "blocked" ? `It stays blocked until you resume it. ${clean}` : clean;
+    return sentences(
+      status === "blocked" && "It stays blocked until you resume it.",
+      wasCancelled ? "It was cancelled before, so this has an effect only if it has gone on since."
+        : "The workflow finishes a running step, and then runs its compensations.");
   };
   ask({
-    title: `Cancel ${key}?`, confirm: "Cancel workflow", isDanger: true, preview: effect,
+    ...aboutWorkflow(run, (seen) => [seen.status === "blocked", seen.cancel_requested]),
+    title: "Cancel this workflow?", confirm: "Cancel workflow", isDanger: true, preview: effect,
     content: h("label", { class: "check" }, h("input", { type: "checkbox", name: "force" }), h("span", {}, "Skip the compensations")),
-    act: (form) => change("POST /v1/workflows/{kind}/{key}/cancel", { id: [kind, key], body: { force: form.has("force") } }),
+    act: (form) => change({ body: { force: form.has("force") } }),
   });
 }
 
-function askToDeleteWorkflow(id) {
+function askToDeleteWorkflow(run, change) {
   ask({
-    title: `Delete ${id[1]}?`, confirm: "Delete", isDanger: true,
-    content: h("p", {}, "Its journal and its result are lost, and its key can start a new run. This cannot be undone."),
-    act: async () => {
-      await change("DELETE /v1/workflows/{kind}/{key}", { id });
-      location.hash = link(["workflows"]);
-    },
+    ...aboutWorkflow(run, (seen) => seen.status), title: "Delete this workflow?", confirm: "Delete", isDanger: true, next: link(["workflows"]),
+    content: (seen) => h("p", {}, "It started at ", time(seen.created_at, true),
+      ". Its journal and its result are lost, and its key can start a new run. This cannot be undone."),
+    act: () => change(),
   });
 }
