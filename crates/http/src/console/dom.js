@@ -105,8 +105,8 @@ const facts = (entries) =>
     h("div", { "data-key": term }, h("dt", {}, term), h("dd", { class: tone ?? null }, value ?? "–"))));
 
 /** The latest press of a button, while its work runs. */
-let press = null;
-const wasPressedElsewhere = () => press !== null && press.address !== location.hash;
+let latestPress = null;
+const wasPressedElsewhere = () => latestPress !== null && latestPress.address !== location.hash;
 
 /** A button that changes nothing on the node; `changeButton` makes the others. It does not start its work twice. */
 function button(name, act, { label = null, style = "" } = {}) {
@@ -114,11 +114,11 @@ function button(name, act, { label = null, style = "" } = {}) {
     // `disabled` would take the focus away.
     if (self.getAttribute("aria-disabled") === "true") return;
     self.setAttribute("aria-disabled", "true");
-    const own = (press = { address: location.hash });
+    const own = (latestPress = { address: location.hash });
     try {
       await act();
     } finally {
-      if (press === own) press = null;
+      if (latestPress === own) latestPress = null;
       self.removeAttribute("aria-disabled");
     }
   };
