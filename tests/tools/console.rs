@@ -8,6 +8,7 @@ mod tokens;
 mod unknown_outcomes;
 mod upkeep;
 mod work;
+mod work_facts;
 mod work_lists;
 
 use crate::{
