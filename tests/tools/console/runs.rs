@@ -8,9 +8,10 @@ use crate::{
 use serde_json::{Value, json};
 
 const ORDER: &str = "/v1/workflows/fulfil/ord%3F1";
+const REJECTED: &str = "[data-key=\"Rejected messages\"]";
 
 /// Leases the next run of a kind, and commits once. Returns the run as it was leased.
-async fn work(node: &Node, kind: &str, ops: Value, then: Value) -> Value {
+pub(super) async fn work(node: &Node, kind: &str, ops: Value, then: Value) -> Value {
     let mut leased = post(node, "/v1/runs/lease", json!({"kind": kind, "worker": "web-1:42", "wait": "20s"})).await;
     let run = leased["runs"][0].take();
     let commit = json!({
@@ -89,7 +90,7 @@ async fn a_workflow_shows_its_timeline_and_is_signalled_resumed_and_cancelled() 
 }
 
 #[tokio::test]
-async fn an_actor_shows_its_state_and_skips_the_message_that_blocks_it() {
+async fn an_actor_shows_its_state_and_rejections_and_skips_the_message_that_blocks_it() {
     let _turn = turn().await;
     let cluster = Cluster::start(1).await;
     let node = cluster.node(0);
@@ -117,6 +118,15 @@ async fn an_actor_shows_its_state_and_skips_the_message_that_blocks_it() {
     browser.visit("actors/Cart/ada").await;
     confirm(&mut browser, "Skip message", "Skip").await;
     browser.read_in("[data-key=Details]", "Waiting messages 0").await;
+    browser.read_in(REJECTED, "Message 2 an operator has skipped the message").await;
+
+    browser.press("Send message").await;
+    browser.fill("Method", "pay").await;
+    browser.press("Send").await;
+    let turn = json!({"op": "turn", "through": 3, "replies": [{"number": 3, "error": "the cart is empty"}]});
+    work(node, "Cart", json!([turn]), json!("park")).await;
+    browser.read_in("#toast", "Message 3 to ada was rejected: the cart is empty").await;
+    browser.read_in(REJECTED, "Message 3 the cart is empty").await;
     confirm(&mut browser, "Delete", "Delete").await;
     browser.read("No actors yet.").await;
     finish(browser).await;
@@ -146,11 +156,21 @@ async fn a_workflow_shows_its_output_patches_large_values_and_questions() {
     browser.read_in(&entry("quorate:patch polite"), "Patch of version 2").await;
     assert_eq!(browser.evaluate("says('lost') || says('quorate:piece')").await, false);
     browser.press("Ask").await;
+    browser.read_in("dialog", "The question is kept until the workflow takes it.").await;
+    assert_eq!(browser.evaluate("document.querySelector('dialog [name=name]').value").await, "");
+    browser.fill("Name", "approve").await;
+    browser.read_in("dialog", "The workflow waits for this name").await;
     browser.fill("Data", r#"{"by": "ada"}"#).await;
     browser.press("Send question").await;
     browser.read_in(&entry("approval"), r#"question 1 {"by":"ada"}"#).await;
-    let reply = json!([{"op": "reply", "name": "reply:1", "question": 1, "value": true}]);
-    work(node, "fulfil", reply, json!({"succeed": 1})).await;
+    post(node, &format!("{ORDER}/calls/approve"), json!(null)).await;
+    let replies = json!([
+        {"op": "reply", "name": "reply:1", "question": 2, "value": true},
+        {"op": "reply", "name": "reply:2", "question": 1, "error": "too late"},
+    ]);
+    work(node, "fulfil", replies, json!({"succeed": 1})).await;
     browser.read_in(&entry("reply:1"), "Reply true").await;
+    browser.read_in(&entry("reply:2"), r#"Question rejected "too late""#).await;
+    browser.read_in("#toast", "Question 1 to ord?1 was rejected: too late").await;
     finish(browser).await;
 }
