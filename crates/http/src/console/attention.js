@@ -1,8 +1,8 @@
 // Everything that makes no progress without a person. Its page comes first in the navigation, with the number of cases.
 
-/* global addPage, ask, attempt, button, call, card, change, count, draw, frame, h, link, nodes, notify, of, patch, problem */
-/* global moreCases, readList, refresh, table, time, words */
-/* exported addConcern, attention, CERTIFICATES, countCases, isUp, LIST_MAX, oldest, openLink, quoted, retry */
+/* global addPage, ask, attempt, call, card, changeButton, count, draw, frame, h, link, nodes, notify, of, patch, problem */
+/* global moreCases, quickButton, readList, refresh, sendChange, table, time, words */
+/* exported addConcern, attention, CERTIFICATES, countCases, isUp, LIST_MAX, oldest, openLink, quoted, retry, retryButton */
 
 const LIST_MAX = 100;
 const COUNT_MS = 15_000;
@@ -152,19 +152,25 @@ async function letterCases() {
     why: h("span", { title: letter.error }, letter.error.split("\n")[0]), actions: letterActions(letter) })).concat(moreCases(letters, "dead letters"));
 }
 
-function letterActions({ id }) {
-  const discard = () => ask({
-    title: `Discard ${id}?`, confirm: "Discard", isDanger: true,
+function letterActions({ id, entity }) {
+  const discard = (change) => ask({
+    title: `Discard ${id} of ${subject(entity)}?`, subject: id, confirm: "Discard", isDanger: true,
     content: h("p", {}, "Its work will not be done. This cannot be undone."),
-    act: () => change("POST /admin/v1/dead-letters/{id}/discard", { id }),
+    // A dead letter does not change. It can only leave the list.
+    seen: { id }, read: () => call("GET /admin/v1/dead-letters/{id}", { id }), factsOf: (letter) => letter.id, versionOf: null,
+    act: () => change(),
   });
   return [
-    button("Try again", () => retry(id, `${id} is being tried again.`), { label: `Try ${id} again` }),
-    button("Discard", discard, { label: `Discard ${id}` }),
+    retryButton(id, `${id} is being tried again.`, { label: `Try ${id} again` }),
+    changeButton("Discard", { route: "POST /admin/v1/dead-letters/{id}/discard", id }, discard, { label: `Discard ${id}` }),
   ];
 }
 
+/** The button that tries the dead letter `id` again. */
+const retryButton = (id, done, options) => quickButton("Try again", { route: "POST /admin/v1/dead-letters/{id}/retry", id }, done, options);
+
+// TRANSITION
 async function retry(letter, done) {
-  await change("POST /admin/v1/dead-letters/{id}/retry", { id: letter }).then(() => notify(done), (error) => notify(error.message));
+  await sendChange("POST /admin/v1/dead-letters/{id}/retry", { id: letter }, letter).then(() => notify(done), (error) => notify(error.message));
   await refresh();
 }

@@ -1,7 +1,7 @@
 // For operators: the inspector. It shows the entities of every type, and sends them commands.
 
-/* global addPage, ask, attempt, badge, button, call, card, change, empty, facts, field, h, link, notify, PAGE, pager */
-/* global problem, rights, table, time, words */
+/* global addPage, ask, attempt, badge, call, card, changeButton, empty, facts, field, h, link, notify, PAGE, pager */
+/* global problem, table, time, words */
 
 addPage({
   path: "entities", group: "Operations", name: "Entities",
@@ -19,14 +19,15 @@ addPage({
       read("GET /admin/v1/entities/{type}/{id}/pending")]);
     return { types, entity, events, pending };
   },
-  head: ({ types, pending }, [type, id]) => {
+  head: ({ types, entity, pending }, [type, id]) => {
     if (!type) return {};
     if (!id) return { title: type, above: h("a", { href: link(["entities"]) }, "Entities") };
-    const maySend = rights.token.role === "admin" && types.some((one) => one.name === type && one.takes_commands);
+    const isHalted = pending.value?.frozen || pending.value?.stopped;
+    const takesCommands = !isHalted && types.some((one) => one.name === type && one.takes_commands);
     return {
       title: id, above: h("a", { href: link(["entities", type]) }, type),
       beside: [pending.value?.frozen && badge("Frozen", "bad"), pending.value?.stopped && badge("Stopped", "warn")],
-      actions: maySend && button("Send a command", () => askForCommand(type, id)),
+      actions: takesCommands && commandButton(type, id, entity.value),
     };
   },
   show: (data, [type, id], query) => {
@@ -102,18 +103,20 @@ function showEntityEvents(key, { data, has_more }, version, query) {
   ];
 }
 
-function askForCommand(type, id) {
-  ask({
+/** The command holds only for the state that the page shows, if it shows one. */
+function commandButton(type, id, shown) {
+  const read = () => call("GET /admin/v1/entities/{type}/{id}", { id: [type, id] });
+  return changeButton("Send a command", { route: "POST /admin/v1/entities/{type}/{id}/commands", id: [type, id] }, (change) => ask({
     title: `Send a command to ${type}/${id}?`, confirm: "Send", isDanger: true, isWide: true,
+    ...(shown && { seen: shown, read }),
     content: [
       field("Command as JSON", "command", { required: true, class: "code", spellcheck: "false" }, "It has the form that its Rust type has in serde."),
       h("p", {}, "The entity decides the command like any other. The checks of the app’s own routes do not run."),
     ],
     act: async (form) => {
       // The text is sent unchanged, because JavaScript would round a large number.
-      const body = new Blob([form.get("command")], { type: "application/json" });
-      const { reply } = await change("POST /admin/v1/entities/{type}/{id}/commands", { id: [type, id], body, isExact: true });
+      const { reply } = await change({ body: new Blob([form.get("command")], { type: "application/json" }), isExact: true });
       notify(reply === null ? "The command was accepted." : `The command was accepted. The reply is ${JSON.stringify(reply).slice(0, 200)}`);
     },
-  });
+  }));
 }
