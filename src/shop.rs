@@ -2,6 +2,7 @@
 
 pub use quorate_shop::{Currency, Money, Options, Order, Payment, Reservation, Stock, app::app, retention::Retention};
 
+use quorate_http::__private::{Scope, ScopedRoute};
 use crate::{
     cluster::{App, AppBuilder, Builder, StartError},
     outbound::Trust,
@@ -77,9 +78,9 @@ pub(crate) fn is_registered(runtime: &AppBuilder) -> bool {
 }
 
 /// The routes of the scope `checkout`.
-pub(crate) const SCOPED_ROUTES: &[quorate_http::__private::ScopedRoute] = &[
-    ("POST /v1/orders", |rights, _| rights.require_checkout()),
-    ("GET /v1/orders/{id}", |rights, _| rights.require_checkout()),
+pub(crate) const SCOPED_ROUTES: &[ScopedRoute] = &[
+    ("POST /v1/orders", Scope::Checkout),
+    ("GET /v1/orders/{id}", Scope::Checkout),
     // It has the `next_action` for 3-D Secure.
-    ("GET /v1/payments/{id}", |rights, _| rights.require_checkout()),
+    ("GET /v1/payments/{id}", Scope::Checkout),
 ];

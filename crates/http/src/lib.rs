@@ -49,7 +49,7 @@ pub use server::serve;
 pub mod __private {
     pub use crate::{
         api::rights::{Area, Rights, check_scope},
-        auth::scoped::{ScopedRoute, Target},
+        auth::scoped::{Scope, ScopedRoute, Target},
         middleware::request::counted,
         options::tokens::{check_name as check_token_name, hash as token_hash},
     };

@@ -58,7 +58,16 @@ impl Rights {
     /// True if a scope covers the name. Only the scope with `*` alone covers the name `*`, which stands for all.
     pub fn allows(&self, area: Area, name: &str) -> bool {
         let covers = |pattern: &str| pattern.strip_suffix('*').map_or(pattern == name, |start| name.starts_with(start));
-        self.has(|scope| scope.strip_prefix(area.prefix()).is_some_and(covers))
+        !self.is_limited() || self.patterns(area).any(covers)
+    }
+
+    /// The names in the scopes of an area. Each may end in `*`.
+    pub(crate) fn patterns(&self, area: Area) -> impl Iterator<Item = &str> {
+        self.scopes().iter().filter_map(move |scope| scope.strip_prefix(area.prefix()))
+    }
+
+    pub(crate) fn allows_checkout(&self) -> bool {
+        self.has(|scope| scope == CHECKOUT)
     }
 
     /// Refuses a name that no scope covers.
@@ -80,7 +89,7 @@ impl Rights {
 
     /// Refuses a token without the scope `checkout`.
     pub fn require_checkout(&self) -> Result<(), Problem> {
-        if self.has(|scope| scope == CHECKOUT) { Ok(()) } else { Err(self.refusal("the scope `checkout`")) }
+        if self.allows_checkout() { Ok(()) } else { Err(self.refusal("the scope `checkout`")) }
     }
 
     /// Makes an idempotency key the token's own, so that it cannot replay the answer to another client.

@@ -5,6 +5,7 @@ use axum::{
     extract::Request,
     http::{Method, header},
 };
+use serde::Serialize;
 
 /// The access that a request requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,8 +27,10 @@ use Access::{Needs, Open};
 use Methods::{Any, Reading};
 use Role::{Admin, Metrics, Read, Write};
 
+type Line = (Methods, &'static str, Access);
+
 /// The first line that matches a request decides. A path that ends in `*` matches all paths that begin with it.
-const TABLE: &[(Methods, &str, Access)] = &[
+const TABLE: &[Line] = &[
     // Probes: their callers have no tokens, and learn only whether the node works.
     (Any, "/livez", Open),
     (Any, "/readyz", Open),
@@ -54,12 +57,31 @@ const TABLE: &[(Methods, &str, Access)] = &[
     (Reading, "/problems/*", Needs(Read)),
 ];
 
+/// For all other paths. A client with a token learns that there is no such route, and a change needs the highest role.
+static OTHERWISE: [Line; 2] = [(Reading, "*", Needs(Read)), (Any, "*", Needs(Admin))];
+
 /// The access that a request requires. Paths are compared as they are sent, which is also how they are routed.
 pub fn of(method: &Method, path: &str) -> Access {
-    // There is no such route. A client with a token learns that. A change that the table does not list
-    // needs the highest role.
-    let otherwise = if is_reading(method) { Needs(Read) } else { Needs(Admin) };
-    line(method, path).map_or(otherwise, |at| TABLE[at].2)
+    let otherwise = &OTHERWISE[usize::from(!is_reading(method))];
+    line(method, path).map_or(otherwise, |at| &TABLE[at]).2
+}
+
+/// A line of the table, as it applies to one role.
+#[derive(Serialize)]
+pub(crate) struct PathRight {
+    path: &'static str,
+    is_for_reading: bool,
+    is_allowed: bool,
+}
+
+/// The table for a token with this role. The first line that matches a request decides.
+pub(crate) fn rights_of(role: Role) -> Vec<PathRight> {
+    let right = |&(methods, path, access): &Line| PathRight {
+        path,
+        is_for_reading: methods == Reading,
+        is_allowed: !matches!(access, Needs(needed) if role < needed),
+    };
+    TABLE.iter().chain(&OTHERWISE).map(right).collect()
 }
 
 /// True if the console's page asks for the role and the scopes of its token. Any valid token may do so.

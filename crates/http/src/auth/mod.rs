@@ -159,6 +159,7 @@ impl Guard {
         };
         if asks_for_rights {
             request.extensions_mut().insert(caller.clone());
+            request.extensions_mut().insert(self.scoped_routes.clone());
         } else if caller.rights.is_limited() {
             scoped::check(&self.scoped_routes, &caller.rights, request)
                 .map_err(|problem| Refusal::Scope { name: caller.name.clone(), problem: Box::new(problem) })?;

@@ -3,21 +3,22 @@
 //   address (#/orders/ord_1?x=y) ─▶ page.load ─▶ page.show ─▶ patch
 //                 ▲                     ▲ every few seconds, and after each event that the page follows
 
-/* global attention, countCases, follow, h, nodes, patch, problem, svg, TOKEN, Unanswered, watchMetrics */
+/* global attention, countCases, follow, h, nodes, patch, problem, svg, time, TOKEN, Unanswered, watchMetrics */
 /* global completeQuery, isLimited, mayOpen, readRights, removeUnusable, rights, tokenPage */
 /* exported addPage, draw, frame, link, of, refresh, soon, start */
 
 const pages = new Map();
 const of = (id) => document.getElementById(id);
 /** `dataQuery` is the query for which `data` was loaded. */
-const frame = { page: null, args: [], query: {}, data: null, dataQuery: null, repeated: null, error: null, round: 0, timer: 0, following: null };
+const frame = { page: null, args: [], query: {}, data: null, dataQuery: null, loadedAt: null, repeated: null, error: null,
+  round: 0, timer: 0, following: null };
 
 /**
  * A page: `path` in the address; `group`, `name` and `icon` (an SVG path of 16 × 16) in the navigation;
  * `load(args, query, before)` and `show(data, args, query)`. If the load repeats by itself, `before` is its last result: use
  * that instead of a request that reads all entities of a type. Optional: `badge()`, a number beside its name;
- * `follow(args)`, the event stream after whose events it loads again, as `{route, id}`;
- * `head(data, args, query)`, what is around the title: `{title, beside, below, above, actions}`.
+ * `isLive`, if it shows a state that is misleading once it is old; `follow(args)`, the event stream after whose events it loads
+ * again, as `{route, id}`; `head(data, args, query)`, what is around the title: `{title, beside, below, above, actions}`.
  */
 function addPage(page) {
   pages.set(page.path, page);
@@ -92,9 +93,10 @@ async function repeat() {
   let result;
   try {
     if (rights.token === null) return await signIn();
-    result = { data: await page.load(args, query, repeated), dataQuery: query, error: null };
+    result = { data: await page.load(args, query, repeated), dataQuery: query, loadedAt: new Date().toISOString(), error: null };
   } catch (error) {
-    result = { error };
+    const isObsolete = page.isLive || error.code === "not-found";
+    result = isObsolete ? { data: null, error } : { error };
   }
   // Another page or a later refresh has taken over.
   if (round !== frame.round) return;
@@ -121,8 +123,9 @@ function draw() {
   document.title = `${[...args, page.name].join(" · ")} · Quorate console`;
   patch(of("title"), nodes(needsToken ? "Sign in" : head.title ?? page.name));
   const usable = (parts) => removeUnusable(nodes(parts), page.path, parseAddress);
-  for (const part of ["above", "beside", "below"]) patch(of(part), usable(head[part]));
-  patch(of("actions"), usable(head.actions));
+  for (const part of ["above", "below"]) patch(of(part), usable(head[part]));
+  // Old data does not tell the object's state, or which buttons work.
+  for (const part of ["beside", "actions"]) patch(of(part), usable(error === null && head[part]));
   patch(of("nav"), navigation());
   of("login").hidden = !needsToken;
   of("page").hidden = needsToken;
@@ -133,6 +136,9 @@ function draw() {
   if (error !== null) parts.push(h("div", { "data-key": "problem" }, problem(error)));
   // The entries of the previous list must not pass for those of a list that could not be loaded. Its filters stay.
   const isOutdated = error !== null && frame.dataQuery !== query;
+  if (error !== null && data !== null && !isOutdated) {
+    parts.push(h("p", { "data-key": "age", class: "quiet" }, "The page shows the data of ", time(frame.loadedAt, true), "."));
+  }
   if (data !== null) parts.push(h("div", { "data-key": "data", class: isOutdated ? "stack outdated" : "stack" }, page.show(data, args, query)));
   else if (error === null) parts.push(h("p", { "data-key": "wait", class: "quiet" }, "Loading …"));
   moving(() => patch(of("page"), usable(parts)));
@@ -140,7 +146,7 @@ function draw() {
 
 function showConnection(error) {
   const isLost = error instanceof Unanswered;
-  const text = isLost ? "No connection" : frame.data === null ? "Connecting …" : "Live";
+  const text = isLost ? "No connection" : error !== null ? "Connected" : frame.data === null ? "Connecting …" : "Live";
   patch(of("connection"), nodes([h("span", { class: isLost ? "dot bad" : "dot good" }), text]));
 }
 

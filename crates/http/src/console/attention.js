@@ -1,8 +1,8 @@
 // Everything that makes no progress without a person. Its page comes first in the navigation, with the number of cases.
 
-/* global addPage, ask, attempt, call, card, changeButton, count, draw, frame, h, link, nodes, notify, of, patch, problem */
+/* global addPage, ask, attempt, call, card, changeButton, count, draw, frame, h, link, nodes, notify, of, patch, sentences */
 /* global moreCases, quickButton, readList, refresh, sendChange, table, time, words */
-/* exported addConcern, attention, CERTIFICATES, countCases, isUp, LIST_MAX, oldest, openLink, quoted, retry, retryButton */
+/* exported addConcern, attention, CERTIFICATES, countCases, isDown, isUp, LIST_MAX, oldest, openLink, quoted, retry, retryButton */
 
 const LIST_MAX = 100;
 const COUNT_MS = 15_000;
@@ -29,26 +29,31 @@ function addConcern(concern) {
 const isUnclaimed = (work) => !concerns.some((concern) => concern.claims?.(work));
 
 const attention = {
-  path: "attention", group: "", name: "Needs attention", every_ms: COUNT_MS, badge: () => openCases,
+  path: "attention", group: "", name: "Needs attention", every_ms: COUNT_MS, isLive: true, badge: () => openCases,
   icon: "M8 2a4 4 0 0 0-4 4v2.6L2.8 11h10.4L12 8.6V6a4 4 0 0 0-4-4ZM6.6 13.2a1.6 1.6 0 0 0 2.8 0",
   load: async () => {
-    const found = await Promise.all(concerns.map((concern) => attempt(concern.load())));
+    const found = await Promise.all(concerns.map((concern) => attempt(concern.load()).catch((error) => ({ error }))));
+    // One slow list must not hide the cases of the cluster, which tell why it is slow.
+    const { error } = found.find((one) => one.error?.status === 401) ?? (found.every((one) => one.error) && found[0]);
+    if (error) throw error;
     openCases = found.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
     return found;
   },
   show: (found) => {
     const fine = concerns.filter((_, at) => found[at].value?.length === 0);
+    const failed = concerns.map(({ name }, at) => ({ name, error: found[at].error })).filter(({ error }) => error);
     return [
-      concerns.map((concern, at) => showConcern(concern, found[at])),
+      concerns.map((concern, at) => found[at].value?.length > 0 && showConcern(concern, found[at].value)),
+      failed.length > 0 && card("Not checked", table("Lists that could not be read", failed, ({ name }) => name,
+        [["What", ({ name }) => name], ["Why", ({ error }) => h("span", { class: "bad" }, sentences(error.message)), "wide"]])),
       fine.length > 0 && card(fine.length === concerns.length ? "Nothing to do" : "In order",
         h("ul", { class: "stack tight" }, fine.map((concern) => h("li", {}, h("span", { class: "good" }, "✓ "), concern.none)))),
     ];
   },
 };
 
-function showConcern({ name }, { value: cases, error }) {
-  if (error) return card(name, problem(error));
-  return cases.length > 0 && card(name, table(name, cases, (one) => one.key, [
+function showConcern({ name }, cases) {
+  return card(name, table(name, cases, (one) => one.key, [
     ["What", (one) => one.what], ["Why", (one) => one.why, "wide"], ["Since", (one) => time(one.since), "short"],
     ["Action", (one) => h("div", { class: "actions" }, one.actions), "end"],
   ]));
@@ -69,11 +74,12 @@ async function clusterCases() {
   patch(of("notices"), nodes((node.notices ?? []).map((notice) => h("p", { class: "notice warn" }, quoted(notice)))));
   const since = (ms) => new Date(Date.now() - ms).toISOString();
   const shard = (lack, why) => ({ key: `${why} ${lack.shard}`, what: `Shard ${lack.shard}`, why, since: since(lack.for_ms), actions: openLink("cluster") });
-  const isRelayed = (member) => node.cut_links.some((cut) => cut.between.includes(member.name));
+  const hasQuorum = (lack) => !node.shards_without_quorum.some((other) => other.shard === lack.shard);
   const held = ({ since, complete }) => ({ key: "hold", what: complete ? "The cluster is held" : "The cluster is held in part", since, actions: [],
     why: "It refuses writes, and runs no timers or jobs. End the hold with “quorate hold --off”." });
   return [
     ...(node.hold ? [held(node.hold)] : []),
+    ...(node.disk_full ? [{ key: "disk", what: `Node ${node.name}`, why: "Its disk is full, so it takes no writes.", since: null, actions: openLink("cluster") }] : []),
     ...(node.unaccepted_settings ?? []).map(({ key, detail, blocks }) => ({ key: `restored ${key}`, what: `${words(blocks)} wait`, since: null, actions: [],
       why: `The setting ${key} ${quoted(detail)}. Give all nodes the old value, or keep the new one with “quorate restore --accept ${key}”.` })),
     ...backupCases(node.backups),
@@ -83,10 +89,10 @@ async function clusterCases() {
     ...node.cut_links.map(({ between, via }) => ({
       key: `link ${between.join(" ")}`, what: `Link between ${between.join(" and ")}`,
       why: `It is cut, and ${via} relays the requests. Repair the network.`, since: null, actions: openLink("cluster") })),
-    ...members.data.filter((member) => !isUp(member) && !isRelayed(member)).map((member) => (
+    ...members.data.filter((member) => isDown(member, node)).map((member) => (
       { key: member.name, what: `Node ${member.name}`, why: "It does not answer. Start it again, or remove it permanently.", since: null, actions: openLink("cluster") })),
     ...node.shards_without_quorum.map((lack) => shard(lack, "It takes no writes, because most of its replicas are missing.")),
-    ...node.shards_under_replicated.map((lack) => shard(lack, "It misses a replica.")),
+    ...node.shards_under_replicated.filter(hasQuorum).map((lack) => shard(lack, "It misses a replica.")),
     ...replicas.data.filter(isWrong).map(replicaCase),
     ...violations.data.map((found) => ({
       key: `${found.invariant} ${found.shard} ${found.found_at}`, what: `Broken invariant ${found.invariant} in shard ${found.shard}`,
@@ -128,6 +134,8 @@ function replicaCase({ shard, node, state, reason, barred_at: since, differs_fro
 }
 
 const isUp = (member) => member.is_self || (member.gossip === "alive" && member.linked);
+/** A member whose link is cut still works, because another one relays its requests. */
+const isDown = (member, { cut_links: cuts }) => !isUp(member) && !cuts.some((cut) => cut.between.includes(member.name));
 const openLink = (...path) => h("a", { href: link(path) }, "Open");
 
 /** One case for all jobs of a handler: they usually fail for the same reason. */

@@ -1,7 +1,7 @@
-// For operators: traffic, where the shards are, and the jobs that wait.
+// For operators: the health of the cluster, its traffic, and where the shards are.
 
-/* global addPage, attempt, badge, call, card, CATALOG, CERTIFICATES, chartedNodes, charts, count, duration, empty, facts, h, isUp, isWrong */
-/* global LIST_MAX, parse, problem, quoted, readClusterEvents, showChart, table, time, words */
+/* global addPage, badge, call, card, CATALOG, CERTIFICATES, chartedNodes, charts, count, duration, empty, facts, h, isUp, isWrong */
+/* global isDown, problem, quoted, readClusterEvents, showChart, table, time, words */
 
 const NEWS_MAX = 10;
 const TOGETHER_MS = 2000;
@@ -10,35 +10,25 @@ const GROWTH_WAIT_MS = 500;
 addPage({
   path: "cluster", group: "Operations", name: "Cluster",
   icon: "M8 5.4a1.9 1.9 0 1 0 0-3.8 1.9 1.9 0 0 0 0 3.8ZM3.6 14.2a1.9 1.9 0 1 0 0-3.8 1.9 1.9 0 0 0 0 3.8ZM12.4 14.2a1.9 1.9 0 1 0 0-3.8 1.9 1.9 0 0 0 0 3.8ZM7 5.2l-2.4 5.4M9 5.2l2.4 5.4M5.6 12.3h4.8",
-  follow: () => ({ route: "GET /admin/v1/events" }),
+  isLive: true, follow: () => ({ route: "GET /admin/v1/events" }),
   load: async () => {
     const [node, members, shards, replicas, events, growth] = await Promise.all([
       call("GET /admin/v1/status"), call("GET /admin/v1/members"), call("GET /admin/v1/shards"), call("GET /admin/v1/replicas"), readClusterEvents(),
       readGrowth()]);
-    return { node, growth, members: members.data, shards: shards.data, wrong: replicas.data.filter(isWrong), news: inWords(events) };
+    // A shard still names its last owner after that has died, or has lost its quorum.
+    const present = new Set(members.data.filter((member) => !isDown(member, node)).map((member) => member.node));
+    const isServed = (shard) => present.has(shard.owner) && !node.shards_without_quorum.some((lack) => lack.shard === shard.shard);
+    const served = shards.data.map((shard) => (isServed(shard) ? shard : { ...shard, owner: null }));
+    return { node, growth, members: members.data, shards: served, wrong: replicas.data.filter(isWrong), news: inWords(events) };
   },
-  head: ({ node, members, shards, wrong }) => {
-    const up = new Set(members.filter(isUp).map((member) => member.node));
-    const down = members.length - up.size;
-    // For a moment, a shard still names the owner that has died.
-    const unowned = shards.filter((shard) => !up.has(shard.owner)).length;
-    return { beside: unowned > 0 ? badge(`${count(unowned, "shard")} without an owner`, "bad")
-      : wrong.some((replica) => replica.state === "disputed") ? badge("Replicas differ", "bad")
-      : wrong.length > 0 ? badge(`${count(wrong.length, "replica")} barred`, "warn")
-      : node.differing_settings?.length > 0 ? badge("Settings differ", "bad")
-      : node.unaccepted_settings?.length > 0 ? badge(`${words(node.unaccepted_settings[0].blocks)} wait after the restore`, "bad")
-      : node.hold ? badge("Held: no writes", "warn")
-      : down > 0 ? badge(`${count(down, "node")} down, all shards served`, "warn")
-      : node.growing_to ? badge(`Growing to ${node.growing_to} shards`, "accent") : badge("All nodes up", "good") };
-  },
+  head: (data) => ({ beside: [healthBadge(data), versionsBadge(data.members)] }),
   show: ({ node, growth, members, shards, wrong, news }) => [
     node.warnings.length > 0 && card("Warnings", h("div", { class: "stack tight" }, node.warnings.map((warning) => h("p", { class: "notice warn" }, quoted(warning))))),
     showSettings(node.differing_settings ?? []),
     showGrowth(node, growth),
     h("div", { class: "charts", "data-key": "charts" }, charts.filter((chart) => !chart.page).map(showChart)),
     h("div", { class: "map", "data-key": "map" }, members.map((member) => showMember(member, shards, wrong.filter((replica) => replica.node === member.name)))),
-    h("p", { class: "quiet", "data-key": "keys" }, h("span", { class: "key owned" }), "Owner of the shard: it takes the writes", h("span", { class: "key" }),
-      "Copy. If a node fails, nodes with a copy take over."),
+    showLegend(node, shards),
     h("div", { class: "columns", "data-key": "more" },
       card("Latest events", h("ol", { class: "news" }, news.map((item) => h("li", { "data-key": item.id }, time(item.at, true), item.text)))),
       card(`This node, ${node.name}`, facts([
@@ -46,13 +36,42 @@ addPage({
         ["Up for", duration(node.uptime_ms / 1000)],
         ["Disk", node.disk_full ? "Full: no writes" : "OK", node.disk_full ? "bad" : ""],
         ["Broken invariants", node.violations, node.violations > 0 ? "bad" : ""],
-        ["Missing replicas", node.shards_under_replicated.length, node.shards_under_replicated.length > 0 ? "bad" : ""],
+        ["Shards that miss a replica", node.shards_under_replicated.length, node.shards_under_replicated.length > 0 ? "bad" : ""],
         ["Version", node.version],
       ]), h("p", { class: "quiet" }, `The charts show the requests that ${chartedNodes().join(", ") || "this node"} answered.`))),
     h("div", { class: "columns", "data-key": "upkeep" }, showCertificates(node.certificates ?? []), showBackups(node.backups)),
     h("details", { class: "card", "data-key": "shards" }, h("summary", {}, "All shards"), showShards(members, shards)),
   ],
 });
+
+/** The worst fact about the cluster, as this node sees it. */
+function healthBadge({ node, members, shards, wrong }) {
+  const unserved = shards.filter((shard) => shard.owner === null).length;
+  const down = members.filter((member) => isDown(member, node)).length;
+  if (unserved === shards.length) return badge("No shard takes writes", "bad");
+  if (unserved > 0) return badge(`${unserved} of ${shards.length} shards ${unserved === 1 ? "takes" : "take"} no writes`, "bad");
+  if (node.disk_full) return badge("This node’s disk is full", "bad");
+  if (wrong.some((replica) => replica.state === "disputed")) return badge("Replicas differ", "bad");
+  if (wrong.length > 0) return badge(`${count(wrong.length, "replica")} barred`, "warn");
+  if (node.differing_settings?.length > 0) return badge("Settings differ", "bad");
+  if (node.unaccepted_settings?.length > 0) return badge(`${words(node.unaccepted_settings[0].blocks)} wait after the restore`, "bad");
+  if (node.hold) return badge("Held: no writes", "warn");
+  if (down > 0) return badge(`${count(down, "node")} down, all shards served`, "warn");
+  if (node.cut_links.length > 0) return badge(`${count(node.cut_links.length, "link")} cut, all shards served`, "warn");
+  return node.growing_to ? badge(`Growing to ${node.growing_to} shards`, "accent") : badge("All nodes up", "good");
+}
+
+function versionsBadge(members) {
+  const versions = [...new Set(members.filter(isUp).map((member) => member.app_version).filter(Boolean))].sort();
+  return versions.length > 1 && [" ", badge(`App versions differ: ${versions.join(", ")}`, "warn")];
+}
+
+function showLegend(node, shards) {
+  const owner = node.hold || node.disk_full ? "Owner of the shard" : "Owner of the shard: it takes the writes";
+  return h("p", { class: "quiet", "data-key": "keys" },
+    shards.some((shard) => shard.owner !== null) && [h("span", { class: "key owned" }), owner],
+    h("span", { class: "key" }), "Copy. A shard has an owner only while most of its copies are up.");
+}
 
 function showBackups(backups) {
   if (!backups) return card("Backups", empty("They are shown when all nodes run this release."));
@@ -107,15 +126,15 @@ function showShards(members, shards) {
 function inWords(events) {
   const news = [];
   for (const { id, at, type, data } of events.toReversed()) {
-    const owner = type === "leadership" ? (data.owner_name ?? "Nobody") : null;
-    const same = owner !== null && news.find((item) => item.owner === owner && Date.parse(item.at) - Date.parse(at) < TOGETHER_MS);
+    const change = type === "leadership" ? (data.owner_name ? `${data.owner_name} took over` : "No owner was known for") : null;
+    const same = change !== null && news.find((item) => item.change === change && Date.parse(item.at) - Date.parse(at) < TOGETHER_MS);
     if (same) same.shards.push(data.shard);
     else if (news.length === NEWS_MAX) break;
-    else news.push({ id, at, owner, shards: [data.shard], text: owner === null ? sentence(type, data) : "" });
+    else news.push({ id, at, change, shards: [data.shard], text: change === null ? sentence(type, data) : "" });
   }
   for (const item of news) {
     const shards = item.shards.toSorted((a, b) => a - b).join(", ");
-    if (item.owner !== null) item.text = `${item.owner} now owns ${item.shards.length === 1 ? "shard" : "shards"} ${shards}`;
+    if (item.change !== null) item.text = `${item.change} ${item.shards.length === 1 ? "shard" : "shards"} ${shards}`;
   }
   return news;
 }
@@ -161,47 +180,6 @@ function showMove(from, move) {
       ["Began", time(move.began_at)],
     ]),
     move.problems.map((text) => h("p", { class: "notice warn", "data-key": text }, text))));
-}
-
-// ---- jobs
-
-const QUEUE_COLUMNS = ["quorate_task_queue_depth", "quorate_tasks_running", "quorate_tasks_total", "quorate_task_retries_total"];
-
-addPage({
-  path: "jobs", group: "Operations", name: "Jobs",
-  icon: "M2.4 4.4l1.2 1.2L6 3.2M2.4 11.2l1.2 1.2L6 10M8.6 4.6h5M8.6 11.4h5",
-  load: async () => {
-    const [tasks, metrics] = await Promise.all([attempt(call("GET /admin/v1/jobs", { query: { limit: LIST_MAX } })), call("GET /metrics")]);
-    return { tasks, queues: queuesOf(parse(metrics)) };
-  },
-  show: ({ tasks, queues }) => [
-    card("Not finished, in the whole cluster", tasks.error ? problem(tasks.error) : tasks.value.data.length === 0
-      ? empty("No job is waiting or running.")
-      : table("Jobs that are not finished", tasks.value.data, (task) => task.id, [
-        ["Handler", (task) => [task.handler, h("small", {}, task.id)], "short"],
-        ["Entity", (task) => [words(task.entity.entity_type), h("small", { class: "line" }, task.entity.id)], "wide"],
-        ["State", (task) => badge(task.attempts > 0 ? `Failed ${task.attempts} of ${task.attempts_max}` : words(task.state), task.attempts > 0 ? "warn" : ""), "short"],
-        ["Last error", (task) => task.last_error ?? "–", "wide"],
-        ["Next attempt", (task) => time(task.next_attempt_at, true), "number labelled"],
-      ]), tasks.value?.has_more && h("p", { class: "quiet" }, `These are the first ${LIST_MAX}.`)),
-    card("Handlers of this node", queues.length === 0 ? empty("This node has not run a job yet.")
-      : table("Handlers", queues, ([handler]) => handler, [
-        ["Handler", ([handler]) => handler],
-        ...["Waiting", "Running", "Attempts", "Retries"].map((name, at) => [name, ([, row]) => row[at].toLocaleString(), "number labelled"]),
-      ])),
-  ],
-});
-
-function queuesOf(metrics) {
-  const handlers = new Map();
-  for (const [name, labels, value] of metrics) {
-    const column = QUEUE_COLUMNS.indexOf(name);
-    if (column < 0) continue;
-    const row = handlers.get(labels.handler) ?? [0, 0, 0, 0];
-    row[column] += value;
-    handlers.set(labels.handler, row);
-  }
-  return [...handlers].sort(([a], [b]) => a.localeCompare(b));
 }
 
 function showSettings(differing) {

@@ -67,6 +67,7 @@ function update(old, next) {
   for (const { name } of [...old.attributes]) if (name !== "open" && !next.hasAttribute(name)) old.removeAttribute(name);
   for (const { name, value } of next.attributes) {
     if (old.getAttribute(name) === value) continue;
+    if (name === "value" && isBeingTyped(old)) continue;
     old.setAttribute(name, value);
     // An attribute is only the first value of an input.
     if (name === "value" && "value" in old) old.value = value;
@@ -75,6 +76,9 @@ function update(old, next) {
   for (const name of HANDLERS) old[name] = next[name];
   patch(old, [...next.childNodes]);
 }
+
+/** A date has no value while one of its parts is incomplete, and writing a value restarts the part that is being typed. */
+const isBeingTyped = (input) => input === document.activeElement && /date|time/.test(input.type);
 
 // ---- parts that several pages use
 

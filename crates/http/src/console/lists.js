@@ -45,6 +45,9 @@ function choice(label, name, options, chosen) {
 function filters(apply, ...children) {
   const changed = (event) => {
     event.preventDefault();
+    // A date that is being typed is incomplete, or has a year such as 0020. The list keeps the filter from before.
+    const isIncomplete = ({ type, value, validity }) => /date/.test(type) && (validity.badInput || value.startsWith("0"));
+    if ([...event.currentTarget.elements].some(isIncomplete)) return;
     apply(Object.fromEntries(new FormData(event.currentTarget)));
   };
   return h("form", { class: "filters", role: "search", "data-key": "filters", onsubmit: changed, onchange: changed },

@@ -9,12 +9,12 @@
 //! functions of the scripts here. Each has a scope of its own, so their names do not collide:
 //!
 //! ```text
-//! dom ─ api ─ changes ─ app ─ lists ─ charts ─ attention ─ scopes ─ { … } ─ { … } ─ cluster ─ supervision ─ entities ─ start()
+//! dom ─ api ─ changes ─ edits ─ dialogs ─ app ─ lists ─ charts ─ attention ─ scopes ─ { … } ─ operators' pages ─ start()
 //! ```
 
 use crate::{
     api::{Api, extract::Params, problem::Problem},
-    auth::{Caller, Role, access},
+    auth::{Caller, Role, access, scoped::{self, ScopedRoute}},
     routes,
     routes::Routes,
 };
@@ -27,6 +27,7 @@ use axum::{
 };
 use quorate_telemetry::__private::program;
 use serde_json::json;
+use std::sync::Arc;
 
 const PAGE: &str = include_str!("page.html");
 const STYLE: &str = include_str!("style.css");
@@ -43,7 +44,7 @@ const FRAME: [&str; 9] = [
     include_str!("attention.js"),
 ];
 const OPERATORS: &str =
-    concat!(include_str!("cluster.js"), include_str!("supervision.js"), include_str!("entities.js"));
+    concat!(include_str!("cluster.js"), include_str!("jobs.js"), include_str!("supervision.js"), include_str!("entities.js"));
 /// It knows the pages of tasks, runs and documents, as the scopes themselves do.
 const SCOPES: &str = include_str!("scopes.js");
 
@@ -75,8 +76,8 @@ pub(crate) fn redirect() -> Routes {
 
 /// Open the console.
 ///
-/// With `Accept: application/json`, the request needs a token, and the response has its `name`, `role` and `scopes`. The
-/// page uses that to show only what the token can do.
+/// With `Accept: application/json`, the request needs a token, and the response has its `name`, `role` and `scopes`. With
+/// `?routes=true`, it also has the paths and routes that they allow. The page shows only what the token can do.
 #[utoipa::path(
     get, operation_id = "open_console", path = "/console", tag = "operations",
     responses((status = 200, description = "The page", body = String, content_type = "text/html"))
@@ -100,10 +101,15 @@ async fn rights_or_page(request: Request, page: Next) -> Response {
     if !access::asks_for_rights(&request) {
         return page.run(request).await;
     }
-    let rights = match request.extensions().get::<Caller>() {
-        Some(Caller { name, role, rights, .. }) => json!({"name": &**name, "role": role, "scopes": rights.scopes()}),
-        None => json!({"name": null, "role": Role::Admin, "scopes": []}),
-    };
+    let caller = request.extensions().get::<Caller>();
+    let role = caller.map_or(Role::Admin, |caller| caller.role);
+    let limits = caller.map(|caller| caller.rights.clone()).unwrap_or_default();
+    let mut rights = json!({"name": caller.map(|caller| &*caller.name), "role": role, "scopes": limits.scopes()});
+    if request.uri().query() == Some("routes=true") {
+        let declared = request.extensions().get::<Arc<[ScopedRoute]>>().filter(|_| limits.is_limited());
+        rights["paths"] = json!(access::rights_of(role));
+        rights["routes"] = json!(declared.map(|routes| scoped::allowed(routes, &limits)));
+    }
     ([(header::CACHE_CONTROL, "no-store")], Json(rights)).into_response()
 }
 

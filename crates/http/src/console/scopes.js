@@ -1,9 +1,9 @@
-// The console for a token with scopes. It shows only the pages, links and buttons that the token can use.
+// The rights of the token. The console shows only the pages, links and buttons that it can use.
 
 /* global call, card, facts, field, h, link */
-/* exported completeQuery, isLimited, may, mayOpen, readRights, removeUnusable, rights, STAND_INS, tokenPage */
+/* exported completeQuery, coversAll, isLimited, may, mayOpen, namesOf, readRights, removeUnusable, rights, STAND_INS, tokenPage */
 
-/** `token` has the name, the role and the scopes; it is `null` until the node has told them. */
+/** `token` has the name, the role, the scopes, and the `paths` and `routes` that they allow. It is `null` at first. */
 const rights = { token: null };
 /** The names that the user has opened under a scope such as `queues:eu.*`. No list shows them to such a token. */
 const openedNames = new Set();
@@ -15,8 +15,7 @@ const openedNames = new Set();
 const SCOPED_PAGES = new Map([
   ["queues", { area: "queues", nameOf: ([queue]) => queue }],
   ["tasks", { area: "queues", filter: "queue", nameOf: ([id]) => id?.replace(/^tsk_(.*)\.[^.]*$/, "$1") }],
-  ["workers", { area: "queues", nameOf: () => undefined }],
-  ["schedules", { area: "queues", nameOf: () => "*" }],
+  ["schedules", { area: "queues", filter: "queue" }],
   ["workflows", { area: "workflows", filter: "kind", nameOf: ([kind, key]) => key && kind }],
   ["actors", { area: "actors", filter: "kind", nameOf: ([kind, key]) => key && kind }],
   ["documents", { area: "documents", nameOf: ([collection]) => collection }],
@@ -24,7 +23,7 @@ const SCOPED_PAGES = new Map([
 const NOUNS = { queues: "Queue", workflows: "Workflow kind", actors: "Actor kind", documents: "Collection" };
 
 async function readRights() {
-  rights.token = await call("GET /console", { headers: { accept: "application/json" } });
+  rights.token = await call("GET /console", { query: { routes: true }, headers: { accept: "application/json" } });
 }
 
 const isLimited = () => rights.token !== null && (rights.token.scopes.length > 0 || rights.token.role === "metrics");
@@ -40,7 +39,7 @@ function may(route, name) {
 }
 
 const patternsOf = (area) => rights.token.scopes.filter((scope) => scope.startsWith(`${area}:`)).map((scope) => scope.slice(area.length + 1));
-const covers = (area, name) => patternsOf(area).some((pattern) => (pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === pattern));
+const covers = (area, name) => patternsOf(area).some((pattern) => matches(pattern, name));
 const coversAll = (area) => patternsOf(area).includes("*");
 
 function namesOf(area) {
@@ -48,10 +47,12 @@ function namesOf(area) {
   return [...new Set([...patternsOf(area).filter((pattern) => !pattern.endsWith("*")), ...opened])].sort();
 }
 
-const nameIn = (rule, args, query) => rule.nameOf(args) || query[rule.filter] || undefined;
+const nameIn = (rule, args, query) => rule.nameOf?.(args) || query[rule.filter] || undefined;
 
 function mayOpen(path, args = [], query = {}) {
   if (path === "token" || !isLimited()) return (path === "token") === isLimited();
+  if (rights.token.role === "metrics") return false;
+  if (path === "workers") return ["queues", "workflows", "actors"].some((area) => mayOpen(area));
   const rule = SCOPED_PAGES.get(path);
   if (rule === undefined) return false;
   const name = nameIn(rule, args, query);
@@ -88,8 +89,6 @@ const STAND_INS = {
   "GET /v1/queues": () => (coversAll("queues") ? null : namesOf("queues").map((id) => call("GET /v1/queues/{queue}", { id }))),
   "GET /v1/documents": () => (coversAll("documents") ? null : namesOf("documents").map(async (id) =>
     ({ name: id, documents: (await call("GET /v1/documents/{collection}", { id, query: { count: true } })).count }))),
-  "GET /v1/runs/kinds": () => (coversAll("workflows") && coversAll("actors") ? null
-    : ["workflow", "actor"].flatMap((type) => namesOf(`${type}s`).map((kind) => ({ type, kind, counts: {} })))),
 };
 
 const tokenPage = {

@@ -3,7 +3,7 @@
 /* global addPage, badge, call, card, duration, empty, h, LIST_MAX, PAGE, pager, table, time, words */
 
 addPage({
-  path: "supervision", group: "Operations", name: "Supervision",
+  path: "supervision", group: "Operations", name: "Supervision", isLive: true,
   icon: "M13.4 8a5.4 5.4 0 1 1-1.7-3.9M12.2 1.6v2.9H9.3",
   load: (_, query) => Promise.all([
     call("GET /admin/v1/actors", { query: { limit: LIST_MAX, failed: true } }),

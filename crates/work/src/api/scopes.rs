@@ -9,79 +9,87 @@ use crate::{
 use quorate_http::{
     __private::{
         Area::{self, Actors, Documents, Queues, Workflows},
-        Rights, ScopedRoute, Target,
+        Rights, Scope, ScopedRoute, Target,
     },
     problem::Problem,
 };
 
+const ANY_QUEUE: Scope = Scope::Any(&[Queues]);
+const ANY_KIND: Scope = Scope::Any(&[Workflows, Actors]);
+const TASK: Scope = Scope::Checked(&[Queues], task);
+const QUEUE: Scope = Scope::Path(Queues);
+const WORKFLOW: Scope = Scope::Path(Workflows);
+const ACTOR: Scope = Scope::Path(Actors);
+const COLLECTION: Scope = Scope::Path(Documents);
+
 /// A route that is not in this list refuses every token with scopes.
 pub const SCOPED_ROUTES: &[ScopedRoute] = &[
     // Their handlers check the names in the body, and those in a stored schedule.
-    ("POST /v1/tasks", any_queue),
-    ("POST /v1/tasks/batch", any_queue),
-    ("PUT /v1/schedules/{name}", any_queue),
-    ("GET /v1/schedules/{name}", any_queue),
-    ("DELETE /v1/schedules/{name}", any_queue),
-    ("POST /v1/schedules/{name}/pause", any_queue),
-    ("POST /v1/schedules/{name}/resume", any_queue),
-    ("POST /v1/schedules/{name}/trigger", any_queue),
-    ("POST /v1/runs/lease", any_kind),
-    ("POST /v1/runs/commit", any_kind),
+    ("POST /v1/tasks", ANY_QUEUE),
+    ("POST /v1/tasks/batch", ANY_QUEUE),
+    ("PUT /v1/schedules/{name}", ANY_QUEUE),
+    ("GET /v1/schedules/{name}", ANY_QUEUE),
+    ("DELETE /v1/schedules/{name}", ANY_QUEUE),
+    ("POST /v1/schedules/{name}/pause", ANY_QUEUE),
+    ("POST /v1/schedules/{name}/resume", ANY_QUEUE),
+    ("POST /v1/schedules/{name}/trigger", ANY_QUEUE),
+    ("POST /v1/runs/lease", ANY_KIND),
+    ("POST /v1/runs/commit", ANY_KIND),
     // Tasks
-    ("GET /v1/tasks", task_list),
-    ("GET /v1/tasks/{id}", task),
-    ("DELETE /v1/tasks/{id}", task),
-    ("POST /v1/tasks/{id}/cancel", task),
-    ("POST /v1/tasks/{id}/complete", task),
-    ("POST /v1/tasks/{id}/extend", task),
-    ("POST /v1/tasks/{id}/fail", task),
-    ("POST /v1/tasks/{id}/release", task),
-    ("POST /v1/tasks/{id}/retry", task),
-    ("GET /v1/schedules", |rights, target| rights.require(Queues, &target.filter("queue")?)),
-    ("GET /v1/queues", |rights, _| rights.require(Queues, "*")),
-    ("GET /v1/queues/{queue}", queue),
-    ("PUT /v1/queues/{queue}", queue),
-    ("POST /v1/queues/{queue}/complete", queue),
-    ("POST /v1/queues/{queue}/lease", queue),
-    ("POST /v1/queues/{queue}/purge", queue),
-    ("POST /v1/queues/{queue}/retry-failed", queue),
+    ("GET /v1/tasks", Scope::Checked(&[Queues], task_list)),
+    ("GET /v1/tasks/{id}", TASK),
+    ("DELETE /v1/tasks/{id}", TASK),
+    ("POST /v1/tasks/{id}/cancel", TASK),
+    ("POST /v1/tasks/{id}/complete", TASK),
+    ("POST /v1/tasks/{id}/extend", TASK),
+    ("POST /v1/tasks/{id}/fail", TASK),
+    ("POST /v1/tasks/{id}/release", TASK),
+    ("POST /v1/tasks/{id}/retry", TASK),
+    ("GET /v1/schedules", Scope::Checked(&[Queues], |rights, target| rights.require(Queues, &target.filter("queue")?))),
+    ("GET /v1/queues", Scope::All(Queues)),
+    ("GET /v1/queues/{queue}", QUEUE),
+    ("PUT /v1/queues/{queue}", QUEUE),
+    ("POST /v1/queues/{queue}/complete", QUEUE),
+    ("POST /v1/queues/{queue}/lease", QUEUE),
+    ("POST /v1/queues/{queue}/purge", QUEUE),
+    ("POST /v1/queues/{queue}/retry-failed", QUEUE),
     // Workflows
-    ("GET /v1/runs/kinds", kind_list),
-    ("GET /v1/runs/workers", worker_list),
-    ("GET /v1/workflows", |rights, target| run_list(rights, target, Workflows, &target.filter("kind")?)),
-    ("POST /v1/workflows/{kind}", workflow),
-    ("PUT /v1/workflows/{kind}/{key}", workflow),
-    ("GET /v1/workflows/{kind}/{key}", workflow),
-    ("DELETE /v1/workflows/{kind}/{key}", workflow),
-    ("POST /v1/workflows/{kind}/{key}/calls/{name}", workflow),
-    ("POST /v1/workflows/{kind}/{key}/cancel", workflow),
-    ("GET /v1/workflows/{kind}/{key}/journal", workflow),
-    ("GET /v1/workflows/{kind}/{key}/output", workflow),
-    ("GET /v1/workflows/{kind}/{key}/replies/{message}", workflow),
-    ("POST /v1/workflows/{kind}/{key}/resume", workflow),
-    ("POST /v1/workflows/{kind}/{key}/signals/{name}", workflow),
+    ("GET /v1/runs/kinds", Scope::Checked(&[Workflows, Actors], kind_list)),
+    ("GET /v1/runs/workers", Scope::Checked(&[Workflows, Actors], worker_list)),
+    ("GET /v1/workflows", Scope::Checked(&[Workflows], |rights, target| run_list(rights, target, Workflows, &target.filter("kind")?))),
+    ("POST /v1/workflows/{kind}", WORKFLOW),
+    ("PUT /v1/workflows/{kind}/{key}", WORKFLOW),
+    ("GET /v1/workflows/{kind}/{key}", WORKFLOW),
+    ("DELETE /v1/workflows/{kind}/{key}", WORKFLOW),
+    ("POST /v1/workflows/{kind}/{key}/calls/{name}", WORKFLOW),
+    ("POST /v1/workflows/{kind}/{key}/cancel", WORKFLOW),
+    ("GET /v1/workflows/{kind}/{key}/journal", WORKFLOW),
+    ("GET /v1/workflows/{kind}/{key}/output", WORKFLOW),
+    ("GET /v1/workflows/{kind}/{key}/replies/{message}", WORKFLOW),
+    ("POST /v1/workflows/{kind}/{key}/resume", WORKFLOW),
+    ("POST /v1/workflows/{kind}/{key}/signals/{name}", WORKFLOW),
     // Actors
-    ("GET /v1/actors", |rights, target| run_list(rights, target, Actors, &target.filter("kind")?)),
-    ("GET /v1/actors/{kind}", |rights, target| run_list(rights, target, Actors, target.name)),
-    ("GET /v1/actors/{kind}/{key}", actor),
-    ("DELETE /v1/actors/{kind}/{key}", actor),
-    ("POST /v1/actors/{kind}/{key}/calls/{method}", actor),
-    ("GET /v1/actors/{kind}/{key}/replies/{message}", actor),
-    ("POST /v1/actors/{kind}/{key}/resume", actor),
+    ("GET /v1/actors", Scope::Checked(&[Actors], |rights, target| run_list(rights, target, Actors, &target.filter("kind")?))),
+    ("GET /v1/actors/{kind}", Scope::Checked(&[Actors], |rights, target| run_list(rights, target, Actors, target.name))),
+    ("GET /v1/actors/{kind}/{key}", ACTOR),
+    ("DELETE /v1/actors/{kind}/{key}", ACTOR),
+    ("POST /v1/actors/{kind}/{key}/calls/{method}", ACTOR),
+    ("GET /v1/actors/{kind}/{key}/replies/{message}", ACTOR),
+    ("POST /v1/actors/{kind}/{key}/resume", ACTOR),
     // Documents
-    ("GET /v1/collections", |rights, _| rights.require(Documents, "*")),
-    ("GET /v1/collections/{collection}", collection),
-    ("PUT /v1/collections/{collection}", collection),
-    ("GET /v1/documents", |rights, _| rights.require(Documents, "*")),
-    ("GET /v1/documents/{collection}", collection),
-    ("PATCH /v1/documents/{collection}", collection),
-    ("PUT /v1/documents/{collection}/{id}", collection),
-    ("GET /v1/documents/{collection}/{id}", collection),
-    ("PATCH /v1/documents/{collection}/{id}", collection),
-    ("DELETE /v1/documents/{collection}/{id}", collection),
+    ("GET /v1/collections", Scope::All(Documents)),
+    ("GET /v1/collections/{collection}", COLLECTION),
+    ("PUT /v1/collections/{collection}", COLLECTION),
+    ("GET /v1/documents", Scope::All(Documents)),
+    ("GET /v1/documents/{collection}", COLLECTION),
+    ("PATCH /v1/documents/{collection}", COLLECTION),
+    ("PUT /v1/documents/{collection}/{id}", COLLECTION),
+    ("GET /v1/documents/{collection}/{id}", COLLECTION),
+    ("PATCH /v1/documents/{collection}/{id}", COLLECTION),
+    ("DELETE /v1/documents/{collection}/{id}", COLLECTION),
     // The feed
-    ("GET /v1/feed", feed_status),
-    ("GET /v1/feed/{part}", feed_page),
+    ("GET /v1/feed", Scope::Checked(&[Workflows, Actors, Documents], feed_status)),
+    ("GET /v1/feed/{part}", Scope::Checked(&[Workflows, Actors, Documents], feed_page)),
 ];
 
 /// Refuses the id of a workflow or an actor that no scope covers.
@@ -93,32 +101,8 @@ pub fn require_run(rights: &Rights, id: &str) -> Result<(), Problem> {
     }
 }
 
-fn any_queue(rights: &Rights, _: &Target<'_>) -> Result<(), Problem> {
-    rights.require_some(&[Queues])
-}
-
-fn any_kind(rights: &Rights, _: &Target<'_>) -> Result<(), Problem> {
-    rights.require_some(&[Workflows, Actors])
-}
-
 fn task(rights: &Rights, target: &Target<'_>) -> Result<(), Problem> {
     rights.require(Queues, queue_of(target.name).unwrap_or("*"))
-}
-
-fn queue(rights: &Rights, target: &Target<'_>) -> Result<(), Problem> {
-    rights.require(Queues, target.name)
-}
-
-fn workflow(rights: &Rights, target: &Target<'_>) -> Result<(), Problem> {
-    rights.require(Workflows, target.name)
-}
-
-fn actor(rights: &Rights, target: &Target<'_>) -> Result<(), Problem> {
-    rights.require(Actors, target.name)
-}
-
-fn collection(rights: &Rights, target: &Target<'_>) -> Result<(), Problem> {
-    rights.require(Documents, target.name)
 }
 
 fn all_runs(rights: &Rights) -> Result<(), Problem> {
