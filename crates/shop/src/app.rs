@@ -5,7 +5,7 @@ pub use crate::{payment::routes::AuthorizationValidity, problem::invalid};
 use crate::{
     Order, Payment, Reservation, Stock, console,
     gateway::{self, HttpGateway, PaymentGateway, Sandbox, StripeGateway},
-    in_progress, openapi, routes,
+    in_progress, openapi, payment, routes,
     stock::batch::Batch,
     webhooks,
 };
@@ -28,7 +28,11 @@ fn register_as(builder: Builder, kind: Choice, gateway: impl PaymentGateway, tru
         .publish::<Stock>()
         .publish::<Reservation>()
         .entity::<Batch>()
-        .extend(|node| node.owner_task(in_progress::metrics::measure));
+        .extend(|node| {
+            node.owner_task(in_progress::metrics::measure);
+            let handle = node.node();
+            node.owner_task(move |shard| payment::letters::discard_outdated(shard, handle.clone()));
+        });
     webhooks::register(gateway::task::register(builder, gateway), trust)
 }
 

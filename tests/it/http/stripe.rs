@@ -222,6 +222,30 @@ async fn the_generic_gateway_sends_nothing_after_the_keys_lifetime_and_an_operat
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn payment_loses_its_dead_letters_only_after_it_has_recovered() {
+    const LETTERS: &str = "/admin/v1/dead-letters?limit=100";
+    let at = Setup::start(Kind::Http).await;
+    let mut paths = Vec::new();
+    for amount in [1999, 2999] {
+        at.stripe.books().faults = vec![("/payment_intents", Fault::FailsAfter)];
+        let path = at.create("/v1/payments", &payment(amount, "USD", "pm_ok")).await;
+        at.reaches(&path, "/status", "unknown").await;
+        paths.push(path);
+    }
+    let body = json!({"outcome": "succeeded", "reference": "pi_1"});
+    at.post(&format!("/admin{}", paths[0]), "settle", &body).await.is(200);
+    let has_letter = |page: &Value, path: &str| {
+        let mut payments = page["data"].as_array().into_iter().flatten().map(|letter| &letter["entity"]["id"]);
+        payments.any(|id| id.as_str().is_some_and(|id| path.ends_with(id)))
+    };
+    assert!(has_letter(&at.shop.get(LETTERS).await_answer().await.body, &paths[0]));
+
+    at.clock.advance(MINUTE * 2);
+    at.until(LETTERS, |page| has_letter(page, &paths[1]) && !has_letter(page, &paths[0])).await;
+    at.shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn processing_payments_and_pending_refunds_are_followed_by_their_ids() {
     for kind in [Kind::Stripe, Kind::Http] {
         let at = Setup::start(kind).await;

@@ -119,6 +119,14 @@ pub struct SagaView {
     /// The time at which the order, payment or reservation was created.
     #[schema(format = DateTime)]
     pub created_at: String,
+    /// The short number of an order. Absent for a payment or a reservation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, example = "6H303-VAZ91")]
+    pub number: Option<String>,
+    /// The customer of an order. Absent for a payment or a reservation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub customer_id: Option<String>,
 }
 
 impl SagaView {
@@ -134,9 +142,11 @@ impl SagaView {
             waits_for: steps_of_order(state),
             since: rfc3339(state.updated_at_ms),
             attempts: None,
-            reason: state.attention.as_ref().map(|attention| attention.text.clone()).or_else(ending),
+            reason: state.attention_text().map(str::to_owned).or_else(ending),
             version,
             created_at: rfc3339(details.created_at_ms),
+            number: Some(details.number.clone()),
+            customer_id: Some(details.customer_id.clone()),
         })
     }
 
@@ -156,6 +166,8 @@ impl SagaView {
             reason: state.reason.clone().or_else(|| pending().find_map(|refund| refund.reason.clone())),
             version,
             created_at: rfc3339(state.created_at_ms),
+            number: None,
+            customer_id: None,
         })
     }
 
@@ -172,6 +184,8 @@ impl SagaView {
             reason: state.reason().map(|reason| reason.detail),
             version,
             created_at: rfc3339(state.created_at_ms),
+            number: None,
+            customer_id: None,
         })
     }
 }

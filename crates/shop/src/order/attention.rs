@@ -45,9 +45,13 @@ pub(crate) enum Hold {
 
 impl OrderState {
     /// The reason for the attention as clients see it.
-    pub(super) fn attention_text(&self) -> Option<&str> {
-        let text = self.attention.as_ref()?.text.as_str();
-        Some(if text == REFUNDED && !self.has_outside_refund() { GIVEN_BACK } else { text })
+    pub(crate) fn attention_text(&self) -> Option<&str> {
+        Some(self.shown_attention(&self.attention.as_ref()?.text))
+    }
+
+    /// A stored reason as clients see it.
+    pub(super) fn shown_attention<'a>(&self, text: &'a str) -> &'a str {
+        if text == REFUNDED && !self.has_outside_refund() { GIVEN_BACK } else { text }
     }
 }
 

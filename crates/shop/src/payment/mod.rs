@@ -38,6 +38,7 @@ mod expiry;
 mod follow;
 mod history;
 mod late_failure;
+pub(crate) mod letters;
 mod messages;
 mod notice;
 mod outside;
