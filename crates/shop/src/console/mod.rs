@@ -4,12 +4,13 @@ use crate::currencies;
 use std::sync::LazyLock;
 
 /// The files share one scope, so they can use each other's functions. Pages are listed in this order.
-const FILES: [&str; 16] = [
+const FILES: [&str; 17] = [
     include_str!("money.js"),
     include_str!("parts.js"),
     include_str!("order_lines.js"),
     include_str!("order_list.js"),
     include_str!("order_timeline.js"),
+    include_str!("order_account.js"),
     include_str!("order_page.js"),
     include_str!("order_dialog.js"),
     include_str!("order_inputs.js"),

@@ -1,6 +1,6 @@
 // The addresses of an order, and the dialog that corrects one.
 
-/* global button, field, h, optional, OrderDialog */
+/* global field, h, optional, orderButton */
 /* exported addressFacts */
 
 const ADDRESSES = [
@@ -32,17 +32,18 @@ const addressLines = ({ name, line1, line2, postal_code, city, state, country, p
 function addressButton(order, { member, name }) {
   const verb = order[member] === undefined ? "Add" : "Correct";
   const action = {
-    title: `${verb} the ${name}`, confirm: "Save", done: "The address is saved.",
+    name: verb, title: `${verb} the ${name}`, confirm: "Save", done: "The address is saved.",
     route: "PATCH /v1/orders/{id}",
     isPossible: (now) => now.redacted_at === undefined,
-    fields: (now, form) => ADDRESS_FIELDS.map(([key, label, props]) => field(label, key, { ...props, value: form?.get(key) ?? now[member]?.[key] ?? "" })),
+    fields: (now) => ADDRESS_FIELDS.map(([key, label, props]) => field(label, key, { ...props, value: now[member]?.[key] ?? "" })),
+    // The route replaces the whole address. The fields that the user has not changed have the values of the version that is sent.
     bodyOf: (_, form) => ({ [member]: typedAddress(form) }),
     describe: (now, body) => {
       const isLate = member === "shipping_address" && now.fulfillments.length > 0;
       return `The ${name} will be: ${addressLines(body[member]).join(", ")}.${isLate ? " This does not redirect a parcel that has left." : ""}`;
     },
   };
-  return button(verb, () => new OrderDialog(order, action).open(), { label: `${verb} the ${name}` });
+  return orderButton(order, action, { label: `${verb} the ${name}` });
 }
 
 function typedAddress(form) {

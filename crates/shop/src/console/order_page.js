@@ -1,18 +1,13 @@
-// One order: its customer, its lines and sums, and its parcels and refunds.
+// One order: its customer, its lines, its parcels and its details.
 
-/* global addressFacts, call, card, disputeText, disputeTone, facts, h, itemList, linesOf, link, money, orderActions, readTimeline */
-/* global attentionText, productNames, reasonText, showTimeline, statusBadge, table, time, trackingButton, undoButton */
-/* global sandboxBadge, undoPaymentButton, withNames, words */
+/* global accountCards, addressFacts, attentionText, card, disputeText, disputeTone, facts, h, linesOf, link, longItemList, money */
+/* global orderActions, readAccount, readTimeline, reasonText, sandboxBadge, showTimeline, statusBadge, table, time, totals */
+/* global trackingButton, undecidedNotice, undoButton, withNames, words */
 /* exported orderHead, readOrder, showOrder */
 
 async function readOrder(id) {
-  const [order, timeline] = await Promise.all([call("GET /v1/orders/{id}", { id }), readTimeline(id)]);
-  const payment = order.payment_id === undefined ? null : await call("GET /v1/payments/{id}", { id: order.payment_id }).catch((error) => {
-    // The payment begins once the stock is reserved.
-    if (error.status === 404) return null;
-    throw error;
-  });
-  return { order, payment, timeline };
+  const [account, timeline] = await Promise.all([readAccount(id), readTimeline(id)]);
+  return { ...account, timeline };
 }
 
 function orderHead(order) {
@@ -28,11 +23,12 @@ function orderHead(order) {
 function showOrder({ order, payment, timeline }) {
   return [
     order.attention && h("p", { class: "notice bad", "data-key": "attention" }, h("b", {}, "Needs attention: "), attentionText(order)),
+    undecidedNotice(order, payment),
     customerCard(order),
     card("Items", lineTable(order), totals(order)),
     h("div", { class: "columns", "data-key": "columns" },
       card("Timeline", showTimeline(order, timeline)),
-      h("div", { class: "stack" }, parcelCard(order), paymentCard(order), creditCard(order), refundCard(order), detailCard(order, payment))),
+      h("div", { class: "stack" }, parcelCard(order), accountCards(order, timeline.events), detailCard(order, payment))),
   ];
 }
 
@@ -60,76 +56,23 @@ function lineTable(order) {
   ].filter(Boolean));
 }
 
-function totals(order) {
-  const row = (name, amount, style = null) => h("div", { class: style }, h("dt", {}, name), h("dd", {}, money({ amount, currency: order.currency })));
-  const names = productNames(order);
-  return h("dl", { class: "totals" },
-    order.adjustments.length > 0 && row("Subtotal", order.subtotal.amount),
-    order.adjustments.map((line) => row(adjustmentName(names, line), line.type === "discount" ? 0 - line.amount : line.amount)),
-    row("Total", order.total.amount, "sum"),
-    // During an upgrade, the order can come from a node that shows no account.
-    order.amount_paid && accountRows(order).map((entry) => row(...entry)));
-}
-
-/** The server's account of an order, as `[name, minor units, class]`. */
-function accountRows(order) {
-  const [paid, credited, refunded, lost, owed] =
-    [order.amount_paid, order.amount_credited, order.refunded, order.amount_lost, order.amount_owed].map((part) => part?.amount ?? 0);
-  return [
-    credited > 0 && ["Credited", -credited],
-    refunded + lost > 0 && ["Paid", paid],
-    refunded > 0 && ["Refunded", -refunded],
-    lost > 0 && ["Lost in a dispute", -lost],
-    ["Net paid", paid - refunded - lost, "sum"],
-    order.amount_due && ["Due", order.amount_due.amount, "sum"],
-    owed > 0 && ["Owed to the customer", owed, "sum"],
-  ].filter(Boolean);
-}
-
-function adjustmentName(names, { type, name, sku, on, included }) {
-  const subject = sku === undefined ? on : (names.get(sku) ?? sku);
-  return [name ?? words(type), subject && h("span", { class: "quiet" }, ` on ${subject}`), included && " (included)"];
-}
-
 function parcelCard(order) {
   return order.fulfillments.length > 0 && card("Parcels", table("Parcels", order.fulfillments, (parcel) => parcel.id, [
-    ["Items", (parcel) => [itemList(withNames(order, parcel.items)), parcel.tracking && h("small", {}, `Tracking ${parcel.tracking}`)]],
+    ["Items", (parcel) => [longItemList(withNames(order, parcel.items)), parcel.tracking && h("small", {}, `Tracking ${parcel.tracking}`)]],
     ["Shipped", (parcel) => [time(parcel.created_at), trackingButton(order, parcel), undoButton(order, parcel)].map((part) => h("div", {}, part)), "number end"],
   ]));
 }
 
-function paymentCard(order) {
-  const { payments = [] } = order;
-  return payments.length > 0 && card("Payments", table("Payments", payments, (payment) => payment.id, [
-    ["Recorded", (payment) => [time(payment.created_at), h("small", {}, payment.reference)]],
-    ["Amount", (payment) => [h("div", {}, money(payment.amount)), undoPaymentButton(order, payment)], "number end"],
-  ]));
-}
-
-function creditCard({ credits = [] }) {
-  return credits.length > 0 && card("Credits", table("Credits", credits, (credit) => credit.created_at, [
-    ["Given", (credit) => [time(credit.created_at), h("small", {}, credit.reason)]],
-    ["Amount", (credit) => money(credit.amount), "number end"],
-  ]));
-}
-
-function refundCard(order) {
-  const ofItems = (kind) => (back) => ({
-    ...back, amount: back.refund, status: back.refund_status, what: `${kind}: ${itemList(withNames(order, back.items))}`,
-    notes: [back.refund_shipping && "With shipping", back.restock === false && "Not put back into stock"],
-  });
-  const all = [
-    ...order.returns.map(ofItems("Returned")), ...order.cancellations.map(ofItems("Cancelled")),
-    ...order.refunds.map((refund) => ({ ...refund, what: "Without a return", notes: [] })),
-  ].sort((a, b) => Date.parse(a.created_at) - Date.parse(b.created_at));
-  return all.length > 0 && card("Refunds", table("Refunds", all, (refund) => refund.id, [
-    ["For", (refund) => [refund.what, h("small", {}, [...refund.notes, refund.reason].filter(Boolean).join(" · "))]],
-    ["Amount", (refund) => [h("div", {}, money(refund.amount)), statusBadge(refund.status)], "number end"],
-  ]));
+function paymentText({ payment_status, reason, actions }, payment) {
+  if (payment_status === "pending" && reason !== undefined) return "Not charged";
+  if (payment_status === "reversing" && payment?.in_progress === "authorize") return "Not decided yet";
+  // The server offers this action only if it knows that the refund has failed.
+  if (payment_status === "unknown" && actions?.includes("refunded_outside")) return "Refund not made";
+  return words(payment_status);
 }
 
 function detailCard(order, payment) {
-  const paymentStatus = `${words(order.payment_status)}${order.payment === "external" ? ", outside the gateway" : ""}`;
+  const paymentStatus = `${paymentText(order, payment)}${order.payment === "external" ? ", outside the gateway" : ""}`;
   return card("Details", facts([
     ["Payment", payment === null ? paymentStatus : h("a", { href: link(["payments", payment.id]) }, paymentStatus)],
     ["Shipping", words(order.fulfillment_status)],

@@ -1,10 +1,10 @@
 // The ways out for an order that needs attention. The server says which of them are possible.
 
-/* global h, itemList, leftToShip, money, moneyButton, moneyText */
+/* global h, itemList, leftToShip, money, moneyButton, moneyText, sentences, stockText */
 /* exported attentionText, RESOLUTIONS */
 
 /** The order's `attention` without its advice for programs: the buttons show the ways out. */
-const attentionText = ({ attention }) => attention.replace(/; (cancel the order|pay it back).*/, "");
+const attentionText = ({ attention }) => sentences(attention.replace(/; (cancel the order|pay it back).*/, ""));
 
 const resolution = (action, members) => ({
   route: "POST /v1/orders/{id}/resolve",
@@ -16,9 +16,11 @@ const resolution = (action, members) => ({
 
 const RESOLUTIONS = [
   resolution("retry", {
-    name: "Try again", isMain: true, title: "Try again?", confirm: "Try again", done: "The refund is being tried again.",
-    describe: ({ amount_owed }) => `The payment gateway is asked again to return ${money(amount_owed)}. No money is returned twice.`,
-    confirmWith: ({ amount_owed }) => `Refund ${money(amount_owed)}`,
+    name: "Try again", isMain: true, title: "Try again?", confirm: "Try again", done: "The payment gateway is asked again.",
+    describe: ({ amount_owed }) => (amount_owed.amount > 0
+      ? `The payment gateway is asked again to return ${money(amount_owed)}. No money is returned twice.`
+      : "No money is known to have arrived. The payment gateway is asked again to cancel the payment, or to refund it if it was made."),
+    confirmWith: ({ amount_owed }) => amount_owed.amount > 0 && `Refund ${money(amount_owed)}`,
   }),
   resolution("refunded_outside", {
     name: "Mark as paid back", title: "Have you paid the money back?", confirm: "Mark as paid back", done: "The refund is recorded.",
@@ -34,7 +36,7 @@ const RESOLUTIONS = [
     hasDryRun: true, confirmWith: moneyButton("Close"),
     describe: (order, _, after) => {
       const left = leftToShip(order);
-      return `${moneyText(order, after)}${left.length > 0 ? ` ${itemList(left, 3)} will not be sent, and will go back into stock.` : ""}`;
+      return sentences(moneyText(order, after), left.length > 0 && `${itemList(left, 3)} will not be sent.`, stockText(order, { items: left }));
     },
   }),
 ];

@@ -1,6 +1,6 @@
 // The events of an order in words, each with the node that decided it.
 
-/* global attempt, call, duration, h, itemList, millis, money, readClusterEvents, time, withNames, words */
+/* global attempt, attentionText, call, duration, h, itemList, millis, money, readClusterEvents, time, withNames, words */
 /* exported readTimeline, reasonText, showTimeline */
 
 async function readTimeline(id) {
@@ -53,8 +53,7 @@ const STEPS = {
   compensation_resumed: ["Cancellation tried again", "warn"],
   undo_started: ["Stock is being returned"],
   stock_undone: ["Stock returned"],
-  reversal_started: ["Payment is being returned"],
-  payment_reversed: ["Payment returned"],
+  reversal_started: ["Payment is being cancelled or refunded"],
   attention_needed: ["Needs attention", "bad"],
   ended: ["Order closed"],
   fulfilled: ["Items shipped", "good"],
@@ -65,7 +64,7 @@ const STEPS = {
   refund_unresolved: ["Refund without an answer", "bad"],
   refund_retried: ["Refund tried again"],
   rest_cancelled: ["Items cancelled", "warn"],
-  refund_requested: ["Refund without a return"],
+  refund_requested: ["Refund without a return requested"],
   reversal_failed: ["A refund failed after it was paid", "bad"],
   dispute_changed: ["The order is held", "bad"],
   dispute_lost: ["The dispute is lost: the bank has taken the money back", "bad"],
@@ -92,9 +91,14 @@ const STEPS = {
   redacted: ["Personal data removed"],
 };
 
+const REVERSALS = {
+  refunded: "Payment returned", voided: "Payment cancelled: no money was taken", declined: "Payment declined: no money was taken",
+  authorization_expired: "Authorization expired: no money was taken",
+};
+
 function showTimeline(order, { events, owners }) {
   return h("ol", { class: "timeline" }, events.map((event, at) => {
-    const [name, tone = ""] = stepOf(event, events[at - 1]);
+    const [name, tone = ""] = stepOf(event, events.slice(0, at).filter((earlier) => earlier.at === event.at).map((earlier) => earlier.step));
     const node = ownerAt(owners, Date.parse(event.at));
     const since = at === 0 ? null : (Date.parse(event.at) - Date.parse(events[at - 1].at)) / 1000;
     return h("li", { class: tone, "data-key": event.id }, h("div", {}, name, eventDetail(order, event)),
@@ -102,21 +106,29 @@ function showTimeline(order, { events, owners }) {
   }));
 }
 
-function stepOf({ step, data, at }, previous) {
+/** `before` has the earlier steps of the same moment, which are usually those of the same decision. */
+function stepOf({ step, data }, before) {
   // A shipment states the trouble with a refund again.
-  if (step.startsWith("refund_") && previous?.step === "fulfilled" && previous.at === at) return ["The refund still needs attention", "warn"];
+  if (step.startsWith("refund_") && before.at(-1) === "fulfilled") return ["The refund still needs attention", "warn"];
+  // These steps ask the gateway for nothing.
+  if (["refund_retried", "reversal_started"].includes(step) && before.includes("refunded_outside")) return ["The repayment is being recorded"];
+  if (step === "compensation_resumed" && before.includes("refunded_outside")) return ["Cancellation continued"];
+  if (step === "refund_declined" && ["refund_requested", "dispute_closed"].includes(before.at(-1))) return STEPS.refund_owed;
+  if (step === "payment_reversed") return [REVERSALS[data.outcome] ?? words(data.outcome)];
   if (step === "dispute_changed" && !data.attention) return ["The order is no longer held"];
   return STEPS[step] ?? [words(step)];
 }
 
 /** The part of an event's data that tells staff more. */
-function eventDetail(order, { data }) {
+function eventDetail(order, { step, data }) {
+  const hasRefund = data.refund?.amount > 0 || step === "refund_reduced";
   const parts = [
-    data.items && itemList(withNames(order, data.items), 10), data.tracking && `Tracking ${data.tracking}`, data.refund && `Refund ${money(data.refund)}`,
-    data.refund_shipping && "With shipping", data.restock === false && "Not put back into stock", data.attention,
-    data.amount && money(data.amount), data.sku, data.skus?.join(", "), data.reference, typeof data.reason === "string" && data.reason, data.ending && reasonText(data.ending.reason),
+    data.items && itemList(withNames(order, data.items), 10), data.tracking && `Tracking ${data.tracking}`, hasRefund && `Refund ${money(data.refund)}`,
+    data.refund_shipping && "With shipping", data.restock === false && "Not put back into stock", data.attention && attentionText(data),
+    data.amount && money(data.amount), data.sku, data.skus && skuList(data.skus), data.reference, typeof data.reason === "string" && data.reason, data.ending && reasonText(data.ending.reason),
   ].filter(Boolean);
   return parts.length > 0 && h("small", {}, parts.join(" · "));
 }
 
+const skuList = (skus) => skus.slice(0, 10).join(", ") + (skus.length > 10 ? ` and ${skus.length - 10} more` : "");
 const reasonText = ({ code }) => words(code.replaceAll("-", "_"));

@@ -1,12 +1,12 @@
 // Parts that several of the shop's pages use.
 
-/* global ask, badge, choice, count, download, h, words */
-/* exported askToExport, checkbox, itemList, sandboxBadge, statusBadge, statusChoice */
+/* global ask, badge, choice, count, download, h, link, words */
+/* exported askToExport, checkbox, itemList, longItemList, orderName, sandboxBadge, statusBadge, statusChoice */
 
 const TONES = {
   confirmed: "accent", partially_fulfilled: "accent", authorized: "accent",
   fulfilled: "good", captured: "good", succeeded: "good",
-  backordered: "warn", due: "warn", compensating: "warn", requires_action: "warn",
+  backordered: "warn", due: "warn", owed: "warn", compensating: "warn", requires_action: "warn",
   rejected: "bad", needs_attention: "bad", dispute_lost: "bad", declined: "bad", failed: "bad", unknown: "bad", unresolved: "bad",
 };
 
@@ -21,6 +21,21 @@ function itemList(items, most = Infinity) {
   const named = items.slice(0, most).map((item) => `${item.quantity} × ${item.name ?? item.sku}`).join(", ");
   return items.length > most ? `${named} and ${count(items.length - most, "more line")}` : named;
 }
+
+const LINES_SHOWN = 10;
+
+/** All items. A long list is folded. */
+function longItemList(items) {
+  if (items.length <= LINES_SHOWN) return itemList(items);
+  return h("details", {}, h("summary", {}, itemList(items, 3)), itemList(items.slice(3)));
+}
+
+/** The server makes an order's number from its id in the same way. */
+const orderNumber = (id) => id.replace(/^ord_/, "").slice(0, 10).toUpperCase().replace(/^(.{5})(.)/, "$1-$2");
+
+/** A link with the number of an order, and its customer if that is known. */
+const orderName = ({ id, number = orderNumber(id), customer_id }) =>
+  [h("a", { href: link(["orders", id]), class: "id" }, number), customer_id && h("small", {}, customer_id)];
 
 const statusChoice = (statuses, chosen) =>
   choice("Status", "status", [["", "Any"], ...statuses.map((status) => [status, words(status)])], chosen);

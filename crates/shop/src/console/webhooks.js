@@ -1,7 +1,7 @@
 // Webhooks: the endpoints, and the log of each with what it received and did not accept.
 
-/* global addConcern, addPage, ask, attempt, badge, button, call, card, change, count, empty, field, h, link, notify */
-/* global moreCases, oldest, openLink, pager, partNotice, readList, refresh, retry, soon, table, time, words */
+/* global addConcern, addPage, ask, attempt, badge, call, card, changeButton, count, empty, field, h, link, moreCases, notify */
+/* global oldest, openLink, orderName, pager, partNotice, quickButton, readList, refresh, soon, table, time, words */
 
 const DELIVERY = "webhook_delivery";
 const DELIVERIES_SHOWN = 50;
@@ -12,7 +12,7 @@ addPage({
   path: "webhooks", group: "Shop", name: "Webhooks", icon: "M9 1.8 3.6 9H8l-1 5.2L12.4 7H8l1-5.2Z",
   load: async ([id], { after }) => {
     // Without administration, the page shows no attempts.
-    const [endpoints, { value: work = { data: [] } }] = await Promise.all([call("GET /v1/webhook_endpoints"), attempt(unfinished())]);
+    const [endpoints, { value: work = { data: [], isUnknown: true } }] = await Promise.all([call("GET /v1/webhook_endpoints"), attempt(unfinished())]);
     const endpoint = endpoints.data.find((one) => one.id === id);
     if (id === undefined) return { endpoints: endpoints.data, work };
     if (endpoint === undefined) throw new Error("There is no such endpoint.");
@@ -20,7 +20,7 @@ addPage({
     return { endpoint, work, log };
   },
   head: ({ endpoint }) => (endpoint === undefined
-    ? { actions: button("Add endpoint", askForEndpoint, { style: "main" }) }
+    ? { actions: changeButton("Add endpoint", { route: "POST /v1/webhook_endpoints" }, askForEndpoint, { style: "main" }) }
     : { above: h("a", { href: link(["webhooks"]) }, "Webhooks"), title: endpoint.url, beside: endpointBadge(endpoint), actions: endpointActions(endpoint),
       below: [endpoint.disabled_reason && `${whyDisabled(endpoint)} · `, endpoint.description && `${endpoint.description} · `, "Events: ", eventsOf(endpoint), " · ", h("span", { class: "code" }, endpoint.id)] }),
   show: (data, _, query) => [data.work.has_more && partNotice("jobs and dead letters"), data.endpoint === undefined ? showEndpoints(data) : showLog(data, query)],
@@ -53,7 +53,7 @@ function showEndpoints({ endpoints, work }) {
   return table("Webhook endpoints", endpoints, (endpoint) => endpoint.id, [
     ["Endpoint", (endpoint) => h("a", { href: link(["webhooks", endpoint.id]) }, endpoint.url, h("small", {}, endpoint.description))],
     ["Events", eventsOf, "wide"],
-    ["Deliveries", (endpoint) => (failing(endpoint).length === 0 ? h("span", { class: "quiet" }, "None failing") : badge(`${failing(endpoint).length} failing`, "bad"))],
+    ["Deliveries", (endpoint) => (failing(endpoint).length === 0 ? h("span", { class: "quiet" }, work.isUnknown ? "Unknown" : "None failing") : badge(`${failing(endpoint).length} failing`, "bad"))],
     ["Status", endpointBadge, "end"],
   ], "linked");
 }
@@ -67,7 +67,7 @@ function showLog({ endpoint, log, work }, query) {
     ["Events of", (row) => (row.subject === undefined ? "Test event" : subjectLink(row.subject))],
     ["Result", (row) => (endpoint.suspended && row.status === "sending" ? badge("Waiting", "warn") : resultOf(row)), "wide"],
     ["Time", (row) => time(row.updated_at, true), "number end"],
-    ["Action", (row) => sendAgain(row), "end"],
+    ["Action", (row) => sendAgain(endpoint, row), "end"],
   ]), pager(["webhooks", endpoint.id], query, log.has_more && olderThan(log.data), ["Latest deliveries", "Older deliveries"]));
 }
 
@@ -77,7 +77,7 @@ function olderThan(deliveries) {
   return last === deliveries[0].updated_at ? last : new Date(Date.parse(last) + 1).toISOString();
 }
 
-const subjectLink = (id) => (id.startsWith("ord_") ? h("a", { href: link(["orders", id]), class: "id" }, id) : h("span", { class: "id" }, id));
+const subjectLink = (id) => (id.startsWith("ord_") ? orderName({ id }) : h("span", { class: "code" }, id));
 
 function resultOf({ status, events, error, work }) {
   const why = error ?? (work && errorOf(work));
@@ -88,49 +88,61 @@ function resultOf({ status, events, error, work }) {
 }
 
 /** What was given up is a dead letter. Anything else that is not being sent is sent from the first event on. */
-function sendAgain({ id, subject, status, work }) {
-  if (status === "sending" || subject === undefined) return null;
-  const [endpoint] = id.split(":");
-  const act = status === "failed" && work ? () => retry(work.id, "The event is being sent again.") : () => send(endpoint, subject);
-  return button("Send again", act, { label: `Send the events of ${subject} again`, style: "plain" });
+function sendAgain(endpoint, { subject, status, work }) {
+  if (status === "sending" || subject === undefined || endpoint.status !== "enabled") return null;
+  const options = { label: `Send the events of ${subject} again`, style: "plain" };
+  if (status !== "failed" || !work?.given_up_at) return sendButton("Send again", endpoint, subject, options);
+  return quickButton("Send again", { route: "POST /admin/v1/dead-letters/{id}/retry", id: work.id }, "The event is being sent again.", options);
 }
 
-async function send(id, subject) {
-  await change("POST /v1/webhook_endpoints/{id}/send", { id, body: { subject } })
-    .then(() => notify(subject ? "The events are being sent again." : "The test event is on its way."), (error) => notify(error.message));
-  await refresh();
-  // The endpoint has usually answered by then.
-  soon(1000);
+/** Sends the events of `subject` again, or a test event if it is undefined. */
+function sendButton(name, { id }, subject, options) {
+  return changeButton(name, { route: "POST /v1/webhook_endpoints/{id}/send", id }, async (change) => {
+    await change({ body: { subject } })
+      .then(() => notify(subject ? "The events are being sent again." : "The test event is on its way."), (error) => notify(error.message));
+    await refresh();
+    // The endpoint has usually answered by then.
+    soon(1000);
+  }, options);
 }
 
-function resumeButton({ id, url }) {
-  return button("Resume", () => ask({
-    title: "Resume this endpoint?", confirm: "Resume",
-    content: h("p", {}, `${url} gets the events that have waited since the restore, and all later ones. Do not resume it if this cluster is only a copy.`),
-    act: () => change("DELETE /admin/v1/webhook_endpoints/{id}/suspension", { id }),
-  }), { style: "main", label: `Resume ${url}` });
+/** The options that all dialogs of an endpoint share. */
+const aboutEndpoint = (endpoint) => ({ subject: endpoint.url, seen: endpoint, read: () => call("GET /v1/webhook_endpoints/{id}", { id: endpoint.id }) });
+
+function resumeButton(endpoint) {
+  return changeButton("Resume", { route: "DELETE /admin/v1/webhook_endpoints/{id}/suspension", id: endpoint.id }, (change) => ask({
+    ...aboutEndpoint(endpoint), title: "Resume this endpoint?", confirm: "Resume",
+    // A suspension is no part of the version.
+    versionOf: null, factsOf: ({ url, suspended }) => [url, suspended], isPossible: ({ suspended }) => suspended,
+    content: ({ url }) => h("p", {}, `${url} gets the events that have waited since the restore, and all later ones. Do not resume it if this cluster is only a copy.`),
+    act: () => change({}),
+  }), { style: "main", label: `Resume ${endpoint.url}` });
 }
 
-function endpointActions({ id, url, status, suspended }) {
-  const isOn = status === "enabled";
-  const toggle = () => ask({
-    title: isOn ? "Disable this endpoint?" : "Enable this endpoint?", confirm: isOn ? "Disable" : "Enable",
-    content: h("p", {}, isOn ? `${url} gets no more events. Events from that time are not sent later.` : `${url} gets the events from now on.`),
-    act: () => change("POST /v1/webhook_endpoints/{id}", { id, body: { disabled: isOn } }),
-  });
-  const remove = () => ask({
-    title: "Delete this endpoint?", confirm: "Delete", isDanger: true,
-    content: h("p", {}, `${url} gets no more events, and its secret is lost. This cannot be undone.`),
-    act: async () => {
-      await change("DELETE /v1/webhook_endpoints/{id}", { id });
-      location.hash = link(["webhooks"]);
-    },
-  });
-  const main = suspended ? resumeButton({ id, url }) : isOn && button("Send test event", () => send(id), { style: "main" });
-  return [main, button(isOn ? "Disable" : "Enable", toggle), button("Delete", remove)];
+function toggleButton(endpoint) {
+  const isOn = endpoint.status === "enabled";
+  const name = isOn ? "Disable" : "Enable";
+  return changeButton(name, { route: "POST /v1/webhook_endpoints/{id}", id: endpoint.id }, (change) => ask({
+    ...aboutEndpoint(endpoint), title: `${name} this endpoint?`, confirm: name, isPossible: ({ status }) => status === endpoint.status,
+    content: ({ url }) => h("p", {}, isOn ? `${url} gets no more events. Events from that time are not sent later.` : `${url} gets the events from now on.`),
+    act: () => change({ body: { disabled: isOn } }),
+  }));
 }
 
-function askForEndpoint() {
+function deleteEndpointButton(endpoint) {
+  return changeButton("Delete", { route: "DELETE /v1/webhook_endpoints/{id}", id: endpoint.id }, (change) => ask({
+    ...aboutEndpoint(endpoint), title: "Delete this endpoint?", confirm: "Delete", isDanger: true, next: link(["webhooks"]),
+    content: ({ url }) => h("p", {}, `${url} gets no more events, and its secret is lost. This cannot be undone.`),
+    act: () => change({}),
+  }));
+}
+
+function endpointActions(endpoint) {
+  const main = endpoint.suspended ? resumeButton(endpoint) : endpoint.status === "enabled" && sendButton("Send test event", endpoint, undefined, { style: "main" });
+  return [main, toggleButton(endpoint), deleteEndpointButton(endpoint)];
+}
+
+function askForEndpoint(change) {
   ask({
     title: "Add endpoint", confirm: "Add",
     content: [
@@ -141,18 +153,18 @@ function askForEndpoint() {
     act: async (form) => {
       const body = { url: form.get("url"), enabled_events: form.get("events").split(/[\s,]+/).filter(Boolean) };
       if (form.get("description")) body.description = form.get("description");
-      const endpoint = await change("POST /v1/webhook_endpoints", { body });
+      const endpoint = await change({ body });
       // After this dialog has closed.
       setTimeout(() => showSecret(endpoint));
     },
   });
 }
 
-function showSecret({ id, secret }) {
+function showSecret({ id, url, secret }) {
   ask({
-    title: "Copy the secret now", confirm: "Done",
+    subject: url, title: "Copy the secret now", confirm: "Done", next: link(["webhooks", id]),
     content: [h("p", {}, "Your receiver needs it to check signatures. It is not shown again."), h("code", { class: "secret", tabindex: 0 }, secret)],
-    act: async () => (location.hash = link(["webhooks", id])),
+    act: () => {},
   });
 }
 
