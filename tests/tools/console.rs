@@ -1,6 +1,7 @@
 //! The console in a browser, as staff and operators use it.
 
 mod entities;
+mod money;
 mod orders;
 mod runs;
 mod stock;
