@@ -234,7 +234,7 @@ async fn a_dialog_shows_a_changed_order_and_can_be_confirmed_again() {
 
     act(node, &id, "refunds", json!({"amount": {"amount": 500, "currency": "EUR"}})).await;
     browser.press("Cancel and refund €25.00").await;
-    browser.read_in("dialog", "The order has changed").await;
+    browser.read_in("dialog", "It has changed meanwhile").await;
     browser.read_in("dialog", "The customer gets €20.00 back").await;
     // The second half of a double click does not confirm the new amount.
     let click = "named('button', 'Cancel and refund €20.00').dispatchEvent(new MouseEvent('click', { detail: 2, cancelable: true }))";
