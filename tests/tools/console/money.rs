@@ -172,6 +172,7 @@ async fn payments_say_that_a_refund_failed_only_until_it_is_made() {
 
         answer.lock().1 = "succeeded";
         browser.press(&number(&id)).await;
+        browser.read("The payment gateway has refused a refund").await;
         browser.read_in("[data-key=Details]", "Payment Refund not made").await;
         browser.press("Try again").await;
         confirm(&mut browser, &format!("Refund {amount}")).await;

@@ -14,9 +14,14 @@ function typedAmount({ amount, currency }) {
   return formatAmount(amount, currency, { useGrouping: false, numberingSystem: "latn" });
 }
 
+/** A format is slow to create, and a long order shows thousands of amounts. */
+const amountFormats = new Map();
+
 function formatAmount(amount, currency, options) {
   const digits = CURRENCY_DIGITS[currency];
-  const format = new Intl.NumberFormat(undefined, { ...options, minimumFractionDigits: digits, maximumFractionDigits: digits });
+  const name = `${currency} ${options.style}`;
+  const format = amountFormats.get(name) ?? new Intl.NumberFormat(undefined, { ...options, minimumFractionDigits: digits, maximumFractionDigits: digits });
+  amountFormats.set(name, format);
   // An amount has at most 15 digits, so the quotient is shown exactly.
   return format.format(amount / 10 ** digits);
 }

@@ -35,7 +35,7 @@ function wouldBeHeld(order, { amount }) {
 
 function undecidedNotice(order, payment) {
   return isUnwound(order) && payment?.in_progress === "authorize" && h("p", { class: "notice warn", "data-key": "undecided" },
-    `The payment is not decided yet. If its ${money(order.total)} arrive, the shop refunds them. A bank debit can take days.`);
+    `The payment is not decided yet. If the customer is charged, they get ${money(order.total)} back. A bank debit can take days.`);
 }
 
 function totals(order) {

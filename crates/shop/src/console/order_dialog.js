@@ -43,7 +43,7 @@ class OrderDialog {
       subject: `Order ${order.number} of ${order.customer_id}`, title, isDanger, seen: order, read, isPossible, content,
       preview: (form, seen) => this.#plan(seen, form).text,
       confirm: (form, seen) => this.#plan(seen, form).confirm || confirm,
-      act: (form, { seen }) => this.#send(this.#plan(seen, form)),
+      act: (form, { seen }) => this.#send(seen, this.#plan(seen, form)),
     });
   }
 
@@ -85,14 +85,15 @@ class OrderDialog {
     else this.#dialog?.redraw();
   }
 
-  async #send({ isReady, needsDryRun, body }) {
+  async #send(order, { isReady, needsDryRun, body }) {
     if (needsDryRun) {
       if (this.#dryRun.error !== undefined) this.#dryRun = null;
       this.#dialog.redraw();
       throw new Error("Nothing was done yet. Check the amount, then confirm again.");
     }
     if (!isReady) throw new Error("Nothing was done.");
-    await this.#change({ body, headers: { prefer: "wait=5" } });
+    // An order does not settle before its charge, which can take days.
+    await this.#change({ body, headers: order.payment_status === "authorizing" ? {} : { prefer: "wait=5" } });
     notify(this.#action.done);
   }
 }

@@ -78,7 +78,7 @@ function detailCard(order, payment) {
     ["Shipping", words(order.fulfillment_status)],
     order.reservation && ["Reservation", h("span", { class: "code" }, order.reservation)],
     payment?.dispute && ["Dispute", disputeText(payment.dispute), disputeTone(payment.dispute)],
-    order.reason && ["Reason", [reasonText(order.reason), h("small", {}, order.reason.detail)]],
+    order.reason && ["Reason", [reasonText(order.reason), order.reason.detail !== order.reason.code && h("small", {}, order.reason.detail)]],
     ...Object.entries(order.metadata),
   ]));
 }

@@ -4,7 +4,11 @@
 /* exported attentionText, RESOLUTIONS */
 
 /** The order's `attention` without its advice for programs: the buttons show the ways out. */
-const attentionText = ({ attention }) => sentences(attention.replace(/; (cancel the order|pay it back).*/, ""));
+function attentionText({ attention }) {
+  const isGatewayCode = /^\S+$/.test(attention) && attention !== "redacted";
+  if (isGatewayCode) return `The payment gateway has refused a refund, with the reason “${attention}”.`;
+  return sentences(attention.replace(/; (cancel the order|pay it back).*/, ""));
+}
 
 const resolution = (action, members) => ({
   route: "POST /v1/orders/{id}/resolve",
