@@ -2,12 +2,12 @@
 
 pub use quorate_shop::{Currency, Money, Options, Order, Payment, Reservation, Stock, app::app, retention::Retention};
 
-use quorate_http::__private::{Scope, ScopedRoute};
 use crate::{
     cluster::{App, AppBuilder, Builder, StartError},
     outbound::Trust,
 };
 use gateway::PaymentGateway;
+use quorate_http::__private::{Scope, ScopedRoute};
 
 /// Card gateways. Implement [`PaymentGateway`] for a payment provider of your own.
 pub mod gateway {

@@ -155,6 +155,21 @@ impl Browser {
         self.call("Runtime.evaluate", evaluate).await["result"]["value"].clone()
     }
 
+    /// The value of a JavaScript expression that must not throw.
+    pub async fn run(&mut self, expression: &str) -> Value {
+        let evaluate = json!({"expression": expression, "awaitPromise": true, "returnByValue": true});
+        let answer = self.call("Runtime.evaluate", evaluate).await;
+        assert!(answer.get("exceptionDetails").is_none(), "{expression:.200} throws: {answer}");
+        answer["result"]["value"].clone()
+    }
+
+    /// Presses a key of the keyboard.
+    pub async fn type_key(&mut self, key: char) {
+        for kind in ["keyDown", "keyUp"] {
+            self.call("Input.dispatchKeyEvent", json!({"type": kind, "key": key, "text": key})).await;
+        }
+    }
+
     async fn call(&mut self, method: &str, params: Value) -> Value {
         self.last_id += 1;
         let mut request = json!({"id": self.last_id, "method": method, "params": params});

@@ -1,7 +1,10 @@
 //! The console in a browser, as staff and operators use it.
 
+mod dialogs;
 mod entities;
+mod frame;
 mod money;
+mod operations;
 mod orders;
 mod runs;
 mod stock;

@@ -28,7 +28,7 @@ function row(description) {
 
 const realFetch = fetch;
 /** The token for `api`, if the node needs one. */
-const kit = { token: null, objects: 0, pending: 0, steps: [], sent: [], answers: [], routes: new Set(), dialogLines: new Set() };
+const kit = { token: null, pending: 0, steps: [], sent: [], answers: [], routes: new Set(), dialogLines: new Set() };
 
 /** A request of a colleague or a program. Returns the answer's JSON, or null for a GET of something that does not exist. */
 async function api(method, path, body, headers = {}) {
@@ -108,7 +108,8 @@ const submitOf = (dialog) => dialog.querySelector("form > .actions > :last-child
 const isWaiting = (dialog) => submitOf(dialog).getAttribute("aria-disabled") === "true";
 const alertOf = (dialog) => dialog.querySelector("form > [role=alert]").textContent;
 const buttonOf = ({ button }, made) => (typeof button === "function" ? button(made) : button);
-const prepare = (one) => one.prepare(`t${(kit.objects += 1)}x`);
+const newName = () => `t${Math.random().toString(36).slice(2, 9)}`;
+const prepare = (one) => one.prepare(newName());
 
 /** Waits until no request is in flight, also none that follows another. */
 async function idle() {

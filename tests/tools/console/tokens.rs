@@ -6,9 +6,9 @@ use crate::{
 };
 use serde_json::json;
 
-const ADMIN: &str = "a-token-that-may-do-everything";
+pub(super) const ADMIN: &str = "a-token-that-may-do-everything";
 
-async fn require_tokens(cluster: &Cluster) {
+pub(super) async fn require_tokens(cluster: &Cluster) {
     let file = cluster.dir().join("token");
     std::fs::write(&file, ADMIN).expect("writing the token");
     let node = cluster.node(0);
@@ -18,14 +18,14 @@ async fn require_tokens(cluster: &Cluster) {
 }
 
 /// Runs `quorate tokens`, and returns its output.
-async fn tokens(node: &Node, arguments: &str) -> String {
+pub(super) async fn tokens(node: &Node, arguments: &str) -> String {
     let arguments: Vec<&str> = ["tokens"].into_iter().chain(arguments.split(' ')).chain(["--url", &node.url]).collect();
     let output = run_with(&[("QUORATE_TOKEN", ADMIN)], &arguments).await;
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 
-async fn sign_in(browser: &mut Browser, token: &str) {
+pub(super) async fn sign_in(browser: &mut Browser, token: &str) {
     browser.wait("document.getElementById('login')?.hidden === false").await;
     browser.fill("Access token", token).await;
     browser.press("Sign in").await;
@@ -41,14 +41,19 @@ async fn token_with_scopes_sees_only_what_it_can_use() {
     }
     node.put("/v1/documents/notes/first", &json!(1)).await;
     node.put("/v1/workflows/welcome/ada", &json!({})).await;
+    for queue in ["mail", "billing"] {
+        let schedule = json!({"cron": "0 3 1 1 *", "task": {"queue": queue, "payload": {}}});
+        assert!(node.put(&format!("/v1/schedules/yearly-{queue}"), &schedule).await.is_success());
+    }
     require_tokens(&cluster).await;
+    let flows = tokens(node, "create flows --role=read --only=workflows:*").await;
     let scopes = "--only=queues:mail --only=queues:eu.* --only=workflows:welcome --only=documents:notes";
     let team = tokens(node, &format!("create team --role=write {scopes}")).await;
     let reader = tokens(node, "create reader --role=read --only=queues:mail").await;
 
     let mut browser = Browser::open(&node.url).await;
     sign_in(&mut browser, &team).await;
-    browser.read_in("#nav", "Work Queues Tasks Workflows Workers Documents Access Your token").await;
+    browser.read_in("#nav", "Work Queues Tasks Workflows Workers Schedules Documents Access Your token").await;
     browser.press("mail").await;
     browser.read("Set limits").await;
     for (page, text) in
@@ -68,10 +73,18 @@ async fn token_with_scopes_sees_only_what_it_can_use() {
 
     tokens(node, "revoke team").await;
     sign_in(&mut browser, &reader).await;
-    browser.read_in("#nav", "Work Queues Tasks Workers Access Your token").await;
+    browser.read_in("#nav", "Work Queues Tasks Workers Schedules Access Your token").await;
     browser.press("mail").await;
     browser.read("Settings").await;
     assert_eq!(browser.evaluate("textOf('#actions')").await, "");
+    browser.press("Schedules").await;
+    browser.wait("says('yearly-mail') && !says('yearly-billing')").await;
+
+    browser.press("Sign out").await;
+    sign_in(&mut browser, &flows).await;
+    browser.read_in(".tabs", "Queued 1").await;
+    browser.visit("workflows?key=ada").await;
+    browser.wait("frame.dataQuery.key === 'ada' && textOf('[data-key=workflows]').includes('ada')").await;
     assert_eq!(browser.errors, Vec::<String>::new());
     browser.close().await;
 }

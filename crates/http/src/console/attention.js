@@ -1,6 +1,6 @@
 // Everything that makes no progress without a person. Its page comes first in the navigation, with the number of cases.
 
-/* global addPage, ask, attempt, call, card, changeButton, count, draw, frame, h, link, nodes, notify, of, patch, sentences */
+/* global addPage, ask, call, card, changeButton, count, draw, frame, h, link, nodes, notify, of, patch, sentences */
 /* global moreCases, quickButton, readList, refresh, sendChange, table, time, words */
 /* exported addConcern, attention, CERTIFICATES, countCases, isDown, isUp, LIST_MAX, oldest, openLink, quoted, retry, retryButton */
 
@@ -32,7 +32,7 @@ const attention = {
   path: "attention", group: "", name: "Needs attention", every_ms: COUNT_MS, isLive: true, badge: () => openCases,
   icon: "M8 2a4 4 0 0 0-4 4v2.6L2.8 11h10.4L12 8.6V6a4 4 0 0 0-4-4ZM6.6 13.2a1.6 1.6 0 0 0 2.8 0",
   load: async () => {
-    const found = await Promise.all(concerns.map((concern) => attempt(concern.load()).catch((error) => ({ error }))));
+    const found = await Promise.all(concerns.map((concern) => concern.load().then((value) => ({ value }), (error) => ({ error }))));
     // One slow list must not hide the cases of the cluster, which tell why it is slow.
     const { error } = found.find((one) => one.error?.status === 401) ?? (found.every((one) => one.error) && found[0]);
     if (error) throw error;

@@ -14,7 +14,10 @@
 
 use crate::{
     api::{Api, extract::Params, problem::Problem},
-    auth::{Caller, Role, access, scoped::{self, ScopedRoute}},
+    auth::{
+        Caller, Role, access,
+        scoped::{self, ScopedRoute},
+    },
     routes,
     routes::Routes,
 };
@@ -43,8 +46,12 @@ const FRAME: [&str; 9] = [
     include_str!("charts.js"),
     include_str!("attention.js"),
 ];
-const OPERATORS: &str =
-    concat!(include_str!("cluster.js"), include_str!("jobs.js"), include_str!("supervision.js"), include_str!("entities.js"));
+const OPERATORS: &str = concat!(
+    include_str!("cluster.js"),
+    include_str!("jobs.js"),
+    include_str!("supervision.js"),
+    include_str!("entities.js")
+);
 /// It knows the pages of tasks, runs and documents, as the scopes themselves do.
 const SCOPES: &str = include_str!("scopes.js");
 

@@ -56,7 +56,10 @@ pub const SCOPED_ROUTES: &[ScopedRoute] = &[
     // Workflows
     ("GET /v1/runs/kinds", Scope::Checked(&[Workflows, Actors], kind_list)),
     ("GET /v1/runs/workers", Scope::Checked(&[Workflows, Actors], worker_list)),
-    ("GET /v1/workflows", Scope::Checked(&[Workflows], |rights, target| run_list(rights, target, Workflows, &target.filter("kind")?))),
+    (
+        "GET /v1/workflows",
+        Scope::Checked(&[Workflows], |rights, target| run_list(rights, target, Workflows, &target.filter("kind")?)),
+    ),
     ("POST /v1/workflows/{kind}", WORKFLOW),
     ("PUT /v1/workflows/{kind}/{key}", WORKFLOW),
     ("GET /v1/workflows/{kind}/{key}", WORKFLOW),
@@ -69,8 +72,14 @@ pub const SCOPED_ROUTES: &[ScopedRoute] = &[
     ("POST /v1/workflows/{kind}/{key}/resume", WORKFLOW),
     ("POST /v1/workflows/{kind}/{key}/signals/{name}", WORKFLOW),
     // Actors
-    ("GET /v1/actors", Scope::Checked(&[Actors], |rights, target| run_list(rights, target, Actors, &target.filter("kind")?))),
-    ("GET /v1/actors/{kind}", Scope::Checked(&[Actors], |rights, target| run_list(rights, target, Actors, target.name))),
+    (
+        "GET /v1/actors",
+        Scope::Checked(&[Actors], |rights, target| run_list(rights, target, Actors, &target.filter("kind")?)),
+    ),
+    (
+        "GET /v1/actors/{kind}",
+        Scope::Checked(&[Actors], |rights, target| run_list(rights, target, Actors, target.name)),
+    ),
     ("GET /v1/actors/{kind}/{key}", ACTOR),
     ("DELETE /v1/actors/{kind}/{key}", ACTOR),
     ("POST /v1/actors/{kind}/{key}/calls/{method}", ACTOR),

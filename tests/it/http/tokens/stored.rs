@@ -42,6 +42,15 @@ async fn console_learns_the_rights_of_any_valid_token() {
     rights().await_answer().await.is(401);
     let answer = rights().header("authorization", &format!("Bearer {mailer}")).await_answer().await.is(200);
     assert_eq!(answer.body, json!({"name": "mailer", "role": "read", "scopes": ["queues:mail"]}));
+
+    let with_routes = shop.get("/console?routes=true").header("accept", "application/json");
+    let answer = with_routes.header("authorization", &format!("Bearer {mailer}")).await_answer().await.is(200);
+    assert_eq!(answer.body["routes"]["GET /v1/tasks"], json!(["mail"]));
+    for refused in ["GET /v1/queues", "GET /v1/workflows", "POST /v1/orders"] {
+        assert!(answer.body["routes"].get(refused).is_none(), "{refused}");
+    }
+    let changes = json!({"path": "/v1/*", "is_for_reading": false, "is_allowed": false});
+    assert!(answer.body["paths"].as_array().is_some_and(|paths| paths.contains(&changes)), "{}", answer.text);
     shop.stop().await;
 }
 
