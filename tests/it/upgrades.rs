@@ -56,6 +56,13 @@ async fn takes_effect(feature: Feature, last: &Node) -> bool {
             ask_shop(last, "POST", "/v1/reservations", cart).await;
             ask_shop(last, "PATCH", "/v1/inventory/vase", serde_json::json!({"counted": 1})).await["missing"] == 1
         }
+        Feature::StockLists => {
+            ask_shop(last, "PUT", "/v1/inventory/teapot", serde_json::json!({"on_hand": 1})).await;
+            let found = ask_shop(last, "GET", "/v1/inventory?search=teapot&available_max=1", ().into()).await;
+            assert_eq!(found["data"][0]["sku"], "teapot", "the list is whole during the upgrade: {found}");
+            let candidates = quorate_shop::stock::lists::candidates(&last.cluster, None, Some("saucer"));
+            last.cluster.list::<quorate_shop::Stock>(&candidates).await.is_ok_and(|page| page.data.is_empty())
+        }
         Feature::LeasePriorities => {
             ask_shop(last, "POST", "/v1/tasks", serde_json::json!({"queue": "mail", "payload": 1, "priority": 7}))
                 .await;

@@ -150,6 +150,13 @@ pub trait Entity: Sized + Send + Sync + 'static {
         buffer.rows = Self::rows(state);
     }
 
+    /// Only for Quorate's own types. Further list rows, which an entity has as long as it has any of [`Entity::rows`].
+    /// They cost its other changes nothing. Pure and total. No row may occur twice, or be in a counted list.
+    #[doc(hidden)]
+    fn rows_of_id(_id: &str) -> Vec<Row> {
+        Vec::new()
+    }
+
     /// The keys of an entity in an index that was declared at run time. Pure, and never changed for a `definition`. No key
     /// begins with another one or with 0xff, and none has more than 1,024 bytes.
     #[doc(hidden)]

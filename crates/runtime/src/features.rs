@@ -41,6 +41,7 @@ features! {
     ReservationChanges = 7, "a change of a reservation's items";
     SkuRemoval = 7, "the removal of a SKU";
     ShortCounts = 7, "a count of the shelf below the reserved and unshipped units";
+    StockLists = 7, "the lists of low stock and of the fragments of SKUs";
     ActorFailed = 7, "the error that names the failure of a hosted actor";
     TaskLetters = 7, "the separate limit for the dead letters of tasks";
     UnshippedErasure = 7, "an erasure with `unshipped`";

@@ -9,10 +9,11 @@ use crate::{
     order::AdjustmentKind,
 };
 use axum::{extract::State, http::Uri, response::Response};
+use jiff::{Timestamp, tz::TimeZone};
 use lines::LineRow;
 use quorate_http::{
     Api, Routes,
-    extract::Params,
+    extract::{Params, invalid},
     problem::Problem,
     reply, routes,
     table::{Columns, Format, export, export_rows},
@@ -34,25 +35,32 @@ enum Rows {
     Lines,
 }
 
-/// The query parameter that only the export of orders has.
+/// The query parameters that only the export of orders has.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
-struct RowsParam {
-    /// `orders` (the default), or `lines`: one row for each line of an order.
+struct OrderExportParams {
+    /// `orders` (the default), or `lines`: one row for each line of an order. With `to_ship=true`, only the lines
+    /// that have units left to ship.
     #[param(inline)]
     rows: Option<Rows>,
+    /// The time zone in which `created_at` is written, by its name in the IANA database. The default is UTC.
+    #[param(value_type = Option<String>, example = "Europe/Berlin")]
+    timezone: Option<TimeZone>,
 }
 
-impl RowsParam {
+impl OrderExportParams {
     fn of(params: &mut Params) -> Result<Self, Problem> {
-        Ok(Self { rows: params.choice("rows", &[("orders", Rows::Orders), ("lines", Rows::Lines)])? })
+        let rows = params.choice("rows", &[("orders", Rows::Orders), ("lines", Rows::Lines)])?;
+        let timezone = params.take("timezone")?.map(|name| TimeZone::get(&name)).transpose();
+        let unknown = |_| invalid("timezone", "is no time zone; write one such as \"Europe/Berlin\" or \"UTC\"");
+        Ok(Self { rows, timezone: timezone.map_err(unknown)? })
     }
 }
 
 /// Export orders as a table, newest first: CSV with the most important columns, or whole orders as JSON Lines.
 #[utoipa::path(
     get, operation_id = "export_orders", path = "/v1/orders/export", tag = "orders",
-    params(OrderFilters, WorkFilters, ExportParams, RowsParam, ConsistencyParam),
+    params(OrderFilters, WorkFilters, ExportParams, OrderExportParams, ConsistencyParam),
     responses(
         (status = 200, description = "All matching orders", content((String = "text/csv"), (String = "application/jsonl"))),
     ),
@@ -60,16 +68,23 @@ impl RowsParam {
 pub async fn orders(State(api): State<Api>, uri: Uri) -> Result<Response, Problem> {
     let mut params = Params::of(&uri)?;
     let (format, consistency) = (Format::of(&mut params)?, reply::consistency(&mut params)?);
-    let RowsParam { rows } = RowsParam::of(&mut params)?;
+    let OrderExportParams { rows, timezone } = OrderExportParams::of(&mut params)?;
     let search = OrderSearch::of(&mut params)?;
     params.finish()?;
+    let lines_of = if search.is_to_ship() { LineRow::left_to_ship } else { LineRow::all_of };
     let read = move |after| {
-        let (api, search) = (api.clone(), search.clone());
-        async move { search.read(&api, after, STEP, consistency).await }
+        let (api, search, timezone) = (api.clone(), search.clone(), timezone.clone());
+        async move {
+            let mut part = search.read(&api, after, STEP, consistency).await?;
+            if let Some(timezone) = &timezone {
+                part.found.iter_mut().for_each(|order| make_local(&mut order.view.created_at, timezone));
+            }
+            Ok(part)
+        }
     };
     match rows.unwrap_or(Rows::Orders) {
         Rows::Orders => export(format, "orders", read).await,
-        Rows::Lines => export_rows(format, "order-lines", read, LineRow::all_of).await,
+        Rows::Lines => export_rows(format, "order-lines", read, lines_of).await,
     }
 }
 
@@ -185,6 +200,13 @@ impl Columns for StockView {
         ("backordered", "/backordered"),
         ("unshipped", "/unshipped"),
     ];
+}
+
+/// Writes an RFC 3339 time with the day, the hour and the offset that it has in a time zone.
+fn make_local(time: &mut String, timezone: &TimeZone) {
+    if let Ok(at) = time.parse::<Timestamp>() {
+        *time = format!("{:.3}", at.display_with_offset(timezone.to_offset(at)));
+    }
 }
 
 /// Minor units as major units, with this many digits after the point.

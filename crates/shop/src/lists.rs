@@ -137,11 +137,11 @@ pub struct OrderSearch {
 impl OrderSearch {
     pub fn of(params: &mut Params) -> Result<Self, Problem> {
         let customer = text(params, "customer_id", CUSTOMER_ID_CHARS_MAX)?;
-        let number =
-            text(params, "number", NUMBER_CHARS_MAX)?.map(|number| number.trim_start_matches('#').to_ascii_uppercase());
+        let search = text(params, "search", EMAIL_CHARS_MAX)?;
+        let number = text(params, "number", NUMBER_CHARS_MAX)?.as_deref().map(listed_number);
         let checked = |sku: String| sku::check(&sku).map(|()| sku).map_err(|what| invalid("sku", what));
         let sku = text(params, "sku", sku::CHARS_MAX)?.map(|sku| checked(sku::normal(&sku))).transpose()?;
-        let email = text(params, "email", EMAIL_CHARS_MAX)?.map(|email| email.trim().to_lowercase());
+        let email = text(params, "email", EMAIL_CHARS_MAX)?.as_deref().map(listed_email);
         let metadata = params.take("metadata")?;
         if metadata.as_ref().is_some_and(|pair| !pair.contains('=')) {
             return Err(invalid("metadata", "must be KEY=VALUE, for example metadata=channel%3Dweb"));
@@ -159,21 +159,31 @@ impl OrderSearch {
             (lists::SKU, sku),
         ];
         let filters: Vec<_> = lists.into_iter().filter_map(|(list, of)| Some((list, of?))).collect();
-        let listing = |status: Option<Status>| {
-            let status = status.map(|status| (lists::STATUS, status.name().to_owned()));
-            let mut all = filters.iter().cloned().chain(status);
-            let (list, of) = all.next().unwrap_or((lists::ALL, String::new()));
-            all.fold(Listing::of(list, of), |listing, (list, of)| listing.and(list, of)).orders(created.clone())
-        };
-        let listings = if to_ship == Some(true) {
+        let statuses = if to_ship == Some(true) {
             let is_asked = |status: &Status| statuses.is_empty() || statuses.contains(status);
-            lists::TO_SHIP_STATUSES.into_iter().filter(is_asked).map(Some).map(listing).collect()
+            lists::TO_SHIP_STATUSES.into_iter().filter(is_asked).map(Some).collect()
         } else if statuses.is_empty() {
-            vec![listing(None)]
+            vec![None]
         } else {
-            statuses.into_iter().map(Some).map(listing).collect()
+            statuses.into_iter().map(Some).collect()
         };
+        let meanings = search.map_or(vec![None], |text| meanings_of(&text).map(Some).into());
+        let mut listings = Vec::new();
+        for meaning in meanings {
+            for status in &statuses {
+                let status = status.map(|status| (lists::STATUS, status.name().to_owned()));
+                let mut all = meaning.iter().chain(&filters).cloned().chain(status);
+                let (list, of) = all.next().unwrap_or((lists::ALL, String::new()));
+                let listing = all.fold(Listing::of(list, of), |listing, (list, of)| listing.and(list, of));
+                listings.push(listing.orders(created.clone()));
+            }
+        }
         Ok(Self { listings, to_ship })
+    }
+
+    /// True if the search has only orders to ship.
+    pub fn is_to_ship(&self) -> bool {
+        self.to_ship == Some(true)
     }
 
     /// Searches until it has an order, or until the lists end.
@@ -204,6 +214,24 @@ impl OrderSearch {
         let searches: Vec<_> = listings.map(|listing| search_orders(api, listing, self.to_ship, consistency)).collect();
         Ok(Found::merge(try_join_all(searches).await?, limit))
     }
+}
+
+/// The lists in which the parameter `search` looks for its text.
+fn meanings_of(text: &str) -> [(&'static str, String); 4] {
+    [
+        (lists::NUMBER, listed_number(text)),
+        (lists::EMAIL, listed_email(text)),
+        (lists::CUSTOMER, text.to_owned()),
+        (lists::SKU, sku::normal(text)),
+    ]
+}
+
+fn listed_number(number: &str) -> String {
+    number.trim_start_matches('#').to_ascii_uppercase()
+}
+
+fn listed_email(email: &str) -> String {
+    email.trim().to_lowercase()
 }
 
 async fn search_orders(
@@ -304,7 +332,7 @@ pub async fn inventory(State(api): State<Api>, uri: Uri) -> Result<Json<List<Sto
     Ok(search.read(&api, after, asked.limit, asked.consistency).await?.into())
 }
 
-/// Filters of stock. No list holds their results, so SKUs are read until a page is full.
+/// Filters of stock. A search checks the SKUs of the lists that come closest, until a page is full.
 #[derive(Clone)]
 pub struct StockSearch {
     available_max: Option<i64>,
@@ -333,19 +361,28 @@ impl StockSearch {
         consistency: Consistency,
     ) -> Result<Part<StockView>, Problem> {
         let is_filtered = self.available_max.is_some() || self.text.is_some();
+        let candidates = stock::lists::candidates(&api.cluster, self.available_max, self.text.as_deref());
+        let candidates = candidates.consistency(consistency).limit(if is_filtered { FILTER_STEP } else { limit });
         let (mut found, mut has_more) = (Vec::new(), true);
         // With a filter, only one more match shows that there is another page.
         while has_more && (found.is_empty() || is_filtered && found.len() <= limit) {
-            let listing =
-                Listing::of(stock::LIST, "").after(after).limit(if is_filtered { FILTER_STEP } else { limit });
-            let part = Part::read::<Stock>(api, &listing, consistency, Stock::view).await?;
-            after = part.found.last().map(|entry| entry.place.clone());
-            has_more = part.has_more && after.is_some();
-            found.extend(part.found.into_iter().filter(|entry| self.matches(&entry.view)));
+            let searched = api.cluster.search::<Stock>(&candidates.clone().after(after), |_| true).await;
+            let page = match searched.map_err(|error| unavailable(error, consistency))? {
+                Searched::Found(page) => page,
+                Searched::NothingUpTo(place) => {
+                    after = Some(place);
+                    continue;
+                }
+            };
+            after = page.data.last().map(|stock| stock.place.clone());
+            has_more = page.has_more && after.is_some();
+            for stock in page.data {
+                let view = Stock::view(&stock.place.id, &stock.state, stock.version);
+                found.extend(view.filter(|view| self.matches(view)).map(|view| (stock.place, view)));
+            }
         }
         has_more |= found.len() > limit;
-        let (places, mut views): (Vec<_>, Vec<_>) =
-            found.into_iter().take(limit).map(|entry| (entry.place, entry.view)).unzip();
+        let (places, mut views): (Vec<_>, Vec<_>) = found.into_iter().take(limit).unzip();
         change::complete(&api.cluster, &mut views).await;
         let found = places.into_iter().zip(views).map(|(place, view)| Entry { place, version: view.version, view });
         Ok(Part { found: found.collect(), has_more })

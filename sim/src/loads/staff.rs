@@ -67,6 +67,9 @@ async fn sell(client: &Client, kind: &str) {
             let is_idle = |stock: &Value| stock["reserved"] == 0 && stock["unshipped"] == 0;
             on_hand += client.until(&format!("/v1/inventory/{sku}"), is_idle).await["on_hand"].as_i64().unwrap_or(0);
         }
+        let found = client.get(&format!("/v1/inventory?search={kind}-{round}-&available_max=20&limit=100")).await;
+        let is_listed = |sku: &String| items(&found.body["data"]).iter().any(|stock| stock["sku"] == *sku);
+        client.expect(skus.iter().all(is_listed), || format!("a search for {skus:?} finds {found}"));
         let is_whole = on_hand + written_off == UNITS * SKUS as i64;
         client.expect(is_whole, || format!("{skus:?} have {on_hand} units, and {written_off} are written off"));
         if kind == "card" && is_upgraded(client) {

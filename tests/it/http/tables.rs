@@ -1,9 +1,11 @@
 //! Imports of stock files as people and other shops write them, and exports for spreadsheets.
 
+mod changes;
 mod doubts;
 mod named_columns;
 mod orders;
 mod other_shops;
+mod searches;
 
 use super::{Answer, Shop, Value, json, order};
 use axum::body::Body;

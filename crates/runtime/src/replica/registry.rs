@@ -140,6 +140,8 @@ pub trait EntityType: Send + Sync + 'static {
     fn rows(&self, state: &State) -> Result<Vec<Row>, codec::Error>;
     /// See [`Entity::write_rows`].
     fn write_rows(&self, state: &State, buffer: &mut RowBuffer) -> Result<(), codec::Error>;
+    /// See [`Entity::rows_of_id`].
+    fn rows_of_id(&self, id: &str) -> Vec<Row>;
     /// See [`Entity::index_keys`].
     fn index_keys(&self, _definition: &str, _state: &State) -> Vec<Vec<u8>> {
         Vec::new()
@@ -378,6 +380,10 @@ impl<E: Entity> EntityType for Typed<E> {
 
     fn write_rows(&self, state: &State, buffer: &mut RowBuffer) -> Result<(), codec::Error> {
         self.state(state).map(|state| E::write_rows(state, buffer))
+    }
+
+    fn rows_of_id(&self, id: &str) -> Vec<Row> {
+        E::rows_of_id(id)
     }
 
     fn index_keys(&self, definition: &str, state: &State) -> Vec<Vec<u8>> {

@@ -72,6 +72,12 @@ impl LineRow {
         };
         items.iter().enumerate().map(row).collect::<Vec<_>>().into_iter()
     }
+
+    /// The lines that have units left to ship.
+    pub fn left_to_ship(order: OrderView) -> std::vec::IntoIter<Self> {
+        let left: Vec<_> = Self::all_of(order).filter(|line| line.left_to_ship > 0).collect();
+        left.into_iter()
+    }
 }
 
 impl OrderHead {

@@ -8,8 +8,8 @@ mod tests;
 pub(crate) use exact::{SagaStatus, delta, metadata, metadata_changes};
 pub(crate) use quorate_http::openapi::{ConsistencyParam, KeyHeader, PageParams, ProblemResponse, WriteHeaders};
 pub use schemas::{
-    CreateHeaders, DeliveryFilters, ExportFormat, ExportParams, ImportParams, OrderFilters, PaymentFilters,
-    ReservationFilters, SagaFilters, SettleHeaders, StockFilters, StreamHeaders, StreamedEvent,
+    CreateHeaders, DeliveryFilters, ExportFormat, ExportParams, OrderFilters, PaymentFilters, ReservationFilters,
+    SagaFilters, SettleHeaders, StockFilters, StreamHeaders, StreamedEvent,
 };
 
 use crate::{gateway, webhooks as webhook_endpoints};

@@ -53,6 +53,9 @@ pub struct OrderFilters {
     /// Only orders with this e-mail address, in any letter case.
     #[param(min_length = 1, max_length = 254, example = "ada@example.com")]
     email: Option<String>,
+    /// Only orders that have this whole text as their number, customer, e-mail address, or one of their SKUs.
+    #[param(min_length = 1, max_length = 254, example = "ada@example.com")]
+    search: Option<String>,
     /// Only orders whose metadata has this member, as `key=value`.
     #[param(min_length = 1, max_length = 600, pattern = "=", example = "channel=web")]
     metadata: Option<String>,
@@ -74,14 +77,6 @@ pub struct StockFilters {
     /// Only SKUs that contain this text, in any letter case.
     #[param(min_length = 1, max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$", example = "mug")]
     search: Option<String>,
-}
-
-/// Query parameters of an import of stock.
-#[derive(IntoParams)]
-#[into_params(parameter_in = Query)]
-pub struct ImportParams {
-    /// Change nothing, and answer what would happen.
-    dry_run: Option<bool>,
 }
 
 /// Filters of the list of payments.

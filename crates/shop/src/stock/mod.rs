@@ -25,6 +25,7 @@
 //! | `shelf`, `survey` | the units that are sold and not shipped |
 //! | `snapshots`, `archive` | limit the history; keep the changes by people that it loses |
 //! | `sku` | valid SKUs, and their entity ids |
+//! | `lists` | the list rows of a stock, and the lists that a search reads |
 //! | `legs` | decides one leg of a chain |
 //! | `batch`, `steps` | ask many stocks at once; decide those requests |
 //! | `commits` | waits for commits, for the responses to clients |
@@ -45,6 +46,8 @@ pub mod change;
 mod commits;
 pub(crate) mod import;
 mod legs;
+#[doc(hidden)]
+pub mod lists;
 mod messages;
 mod open;
 mod owner;
@@ -64,6 +67,7 @@ mod survey;
 
 pub(crate) use commits::{until_cleared, until_committed};
 pub use import::{ImportedStock, RefusedRow};
+pub use lists::LIST;
 pub use messages::{
     Command, Event, Leg, Outcome, Rejection, Reply, Restock, Route, Setting, Supply, Undo, UndoLeg, Units,
 };
@@ -79,8 +83,6 @@ use crate::tail::Tail;
 use quorate_entity::{__private::RowBuffer, Codec, Context, Decision, Effect, Entity, Row};
 use std::borrow::Cow;
 
-/// The list of all SKUs.
-pub const LIST: &str = "all";
 /// Maximum number of units on hand of one SKU.
 pub const ON_HAND_MAX: u64 = 1_000_000_000_000;
 /// Maximum number of open reservations on one SKU. Beyond it, new ones are refused. Together with
@@ -99,7 +101,8 @@ impl Entity for Stock {
     const TYPE: &'static str = "stock";
     const IS_BUILT_IN: bool = true;
     const CODEC: Codec = Codec::Bincode;
-    const LISTS_VERSION: u16 = 1;
+    const LISTS_VERSION: u16 = 2;
+    const LIST_QUERY_VERSION: u16 = 1;
     const SKIPS_UNDONE_VERSIONS: bool = true;
     const IS_PREDICTABLE: bool = true;
 
@@ -152,13 +155,16 @@ impl Entity for Stock {
         !state.is_removed()
     }
 
-    /// Sorted by the entity's id, and so by SKU.
     fn rows(state: &State) -> Vec<Row> {
         RowBuffer::collect(|buffer| Self::write_rows(state, buffer))
     }
 
     fn write_rows(state: &State, buffer: &mut RowBuffer) {
-        buffer.rows.extend(state.levels.listed.then(|| Row::new(LIST, "", 0)));
+        lists::write_rows(&state.levels, &mut buffer.rows);
+    }
+
+    fn rows_of_id(id: &str) -> Vec<Row> {
+        lists::rows_of_id(id)
     }
 
     /// Lists hold only the levels. Reservations and backorders can take most of a megabyte.

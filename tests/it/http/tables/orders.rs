@@ -4,6 +4,7 @@ use crate::http::{
     Shop, Value, json,
     work_lists::{Sale, euros, furniture_shop, line, units},
 };
+use quorate_http::time::{parse_rfc3339, rfc3339};
 
 async fn export(shop: &Shop, query: &str) -> String {
     shop.get(&format!("/v1/orders/export?{query}")).await_answer().await.is(200).text
@@ -97,5 +98,50 @@ async fn long_order_fits_excel_and_stays_whole_for_programs() {
     assert_eq!(skus, (0..LINES).map(|at| format!("p{at}")).collect::<Vec<_>>());
     let whole = columns(&export(&shop, "format=csv").await, "items");
     assert_eq!(serde_json::from_str::<Value>(&whole[0]).unwrap(), sale.order["items"]);
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn export_has_the_listed_orders_and_the_lines_to_ship_in_local_time() {
+    let shop = furniture_shop(1).await;
+    let place = async |customer: &str, email: &str| {
+        let items = json!([line("chair", 2, 2500), {"sku": "fee", "quantity": 1, "unit_price": 5, "stocked": false}]);
+        Sale::place(&shop, json!({"payment": "external", "customer_id": customer, "email": email, "items": items}))
+            .await
+    };
+    let mut by_id = place("ada@example.com", "office@example.com").await;
+    let by_email = place("cus_1", "Ada@Example.com").await;
+    let by_both = place("ada@example.com", "ada@example.com").await;
+    let other = place("cus_2", "grace@example.com").await;
+    let number = other.order["number"].as_str().unwrap().to_lowercase();
+    for (query, mut expected) in [
+        ("search=ada@example.com".to_owned(), vec![by_id.id(), by_email.id(), by_both.id()]),
+        ("search=ada@example.com&customer_id=cus_1&to_ship=true".to_owned(), vec![by_email.id()]),
+        (format!("search=%23{number}"), vec![other.id()]),
+        ("search=fee".to_owned(), vec![by_id.id(), by_email.id(), by_both.id(), other.id()]),
+        ("search=ada".to_owned(), vec![]),
+    ] {
+        let mut exported = columns(&export(&shop, &query).await, "id");
+        let page = shop.get(&format!("/v1/orders?{query}")).await_answer().await.is(200).body;
+        let listed: Vec<_> =
+            page["data"].as_array().unwrap().iter().map(|order| order["id"].as_str().unwrap()).collect();
+        assert_eq!(exported, listed, "{query}");
+        exported.sort_unstable();
+        expected.sort_unstable();
+        assert_eq!(exported, expected, "{query}");
+    }
+
+    by_id.act("fulfillments", units("chair", 2)).await;
+    let lines = "rows=lines&email=office@example.com";
+    assert_eq!(columns(&export(&shop, lines).await, "sku left_to_ship"), ["chair 0", "fee 1"]);
+    assert_eq!(columns(&export(&shop, &format!("{lines}&to_ship=true")).await, "line sku left_to_ship"), ["2 fee 1"]);
+
+    let created_ms = parse_rfc3339(by_id.order["created_at"].as_str().unwrap()).unwrap();
+    let in_india = rfc3339(created_ms + 330 * 60_000).replace('Z', "+05:30");
+    for rows in ["orders", "lines"] {
+        let file = export(&shop, &format!("rows={rows}&email=office@example.com&timezone=Asia/Calcutta")).await;
+        assert_eq!(columns(&file, "created_at")[0], in_india);
+    }
+    assert_eq!(shop.get("/v1/orders/export?timezone=Mars").problem().await.2, "timezone");
     shop.stop().await;
 }

@@ -98,13 +98,14 @@ class Orders(Resource[M]):
         number: str | None = None,
         sku: str | None = None,
         email: str | None = None,
+        search: str | None = None,
         metadata: tuple[str, str] | None = None,
         created_after: datetime | None = None,
         created_before: datetime | None = None,
         limit: int = 20,
         starting_after: str | None = None,
     ) -> Page[Order]:
-        """Newest first. `metadata` is a name and its value.
+        """Newest first. `metadata` is a name and its value. `search` is a number, a customer, an e-mail address or a SKU.
 
         `payment_status="due"` lists the unpaid orders, and `to_ship=True` those with units that should leave now.
         """
@@ -116,6 +117,7 @@ class Orders(Resource[M]):
             "number": number,
             "sku": sku,
             "email": email,
+            "search": search,
             "metadata": metadata and "=".join(metadata),
             "created_after": created_after and time_text(created_after),
             "created_before": created_before and time_text(created_before),

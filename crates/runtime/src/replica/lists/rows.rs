@@ -121,6 +121,17 @@ impl AppliedState {
             }
             self.count_row(&key.entity_type, row, 1);
         }
+        if before.is_empty() != after.is_empty()
+            && let Some(entity_type) = self.registry.entity_type(&key.entity_type)
+        {
+            for row in entity_type.rows_of_id(&key.id) {
+                if after.is_empty() {
+                    self.overlay.local().delete(keys::row(key, &row));
+                } else {
+                    self.overlay.local().put_new(keys::row(key, &row), Bytes::new());
+                }
+            }
+        }
     }
 
     /// Marks the rows of a type as incomplete, because an entity changed whose rows cannot be computed. They are

@@ -1,6 +1,6 @@
 //! The answer to an import.
 
-use super::plan::Row;
+use super::{changes::StockChange, plan::Row};
 use crate::stock::change::{Changed, Outcome};
 use quorate_http::table::excerpt;
 use serde::Serialize;
@@ -38,6 +38,10 @@ pub struct ImportedStock {
     /// The headers of a table, which the parameters `column.sku` and so on can name. Absent for JSON.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<String>,
+    /// All SKUs that would be created or changed, if a dry run asks for them. Import them as JSON, so that each SKU
+    /// changes as the dry run shows, or is refused.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub changes: Option<Vec<StockChange>>,
 }
 
 /// A SKU that an import has refused.

@@ -41,6 +41,9 @@ pub struct Item {
     /// If absent, the limit stays.
     #[schema(value_type = Option<i64>, minimum = 0, maximum = 1_000_000_000_000_u64)]
     backorder_limit: Option<Number>,
+    /// The SKU is refused unless its stock has this version; 0 means that it must be new.
+    #[schema(minimum = 0, maximum = 9_007_199_254_740_991_u64)]
+    if_version: Option<u64>,
     #[schema(ignore, value_type = Option<bool>)]
     reserved: Option<IgnoredAny>,
     #[schema(ignore, value_type = Option<bool>)]
@@ -125,21 +128,23 @@ fn row(planner: &mut Planner, line: usize, json: &str) -> Option<()> {
     let item = parse_text::<Item>(json).map_err(|problem| unreadable(planner, line, &problem)).ok()?;
     let at = Position { line: Some(line), column: Some("sku"), value: Some(&item.sku) };
     let sku = planner.sku(&item.sku, at);
-    let (field, units) = match (&item.on_hand, &item.counted) {
-        (Some(units), None) => ("on_hand", units),
-        (None, Some(units)) => ("counted", units),
+    let units = match (&item.on_hand, &item.counted) {
+        (Some(units), None) => number(planner, line, "on_hand", units).map(Some),
+        (None, Some(units)) => number(planner, line, "counted", units).map(Some),
+        // A dry run returns such an item for a row that has only a limit.
+        (None, None) if item.if_version.is_some() && item.backorder_limit.is_some() => Some(None),
         _ => {
             planner.wrong("on_hand", Position::line(line), "give either `on_hand` or `counted`");
             return None;
         }
     };
-    let units = number(planner, line, field, units);
     let backorder_limit = match &item.backorder_limit {
         Some(limit) => Some(number(planner, line, "backorder_limit", limit)?),
         None => None,
     };
     planner.plan.answer.columns.entry("sku").or_insert_with(|| "sku".into());
-    planner.add(Row::new(line, sku?, Some(units?), item.counted.is_some(), backorder_limit), "", at);
+    let row = Row::new(line, sku?, units?, item.counted.is_some(), backorder_limit);
+    planner.add(Row { if_version: item.if_version, ..row }, "", at);
     Some(())
 }
 

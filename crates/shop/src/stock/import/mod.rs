@@ -12,6 +12,7 @@
 //! doubt: it says how the import got a number.
 
 mod answer;
+mod changes;
 mod columns;
 mod doubts;
 mod excluded;
@@ -30,16 +31,17 @@ mod unknown;
 pub use answer::{ImportedStock, RefusedRow};
 
 use super::{
-    Rejection, Stock,
+    Rejection, Setting, Stock,
     change::{self, Changed},
     sku,
 };
-use crate::openapi::{ImportParams, KeyHeader, ProblemResponse};
+use crate::openapi::{KeyHeader, ProblemResponse};
 use axum::{
     extract::State,
     http::Uri,
     response::{IntoResponse, Response},
 };
+use changes::{DryRun, StockChange};
 use doubts::Doubts;
 use futures::{StreamExt, stream};
 use named::NamedColumns;
@@ -68,7 +70,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// The result of one row, unless the stock itself rejects it.
 enum Imported {
-    Set(Box<Changed>),
+    Set(Setting, Box<Changed>),
     Refused(RefusedRow),
 }
 
@@ -85,7 +87,7 @@ pub fn routes() -> Routes {
 /// again after 429 or 5xx.
 #[utoipa::path(
     post, operation_id = "import_stock", path = "/v1/inventory/import", tag = "inventory",
-    params(KeyHeader, ImportParams, NamedColumns),
+    params(KeyHeader, DryRun, NamedColumns),
     request_body = json::Body,
     responses(
         (status = 200, description = "What was imported", body = ImportedStock),
@@ -99,7 +101,7 @@ pub async fn import(
     upload: Upload,
 ) -> Result<Response, Problem> {
     let mut params = Params::of(&uri)?;
-    let dry_run = params.flag("dry_run")?;
+    let DryRun { dry_run, changes } = DryRun::of(&mut params)?;
     let named = NamedColumns::of(&mut params)?;
     params.finish()?;
     conditions.refuse_version("several stock items have no common version")?;
@@ -110,6 +112,7 @@ pub async fn import(
     let (mut plan, identity, _in_progress) =
         reading.await.map_err(|_| Problem::new(Code::Internal, "the file could not be read"))??;
     skip_totals(&api.cluster, &mut plan).await?;
+    plan.answer.changes = changes.then(Vec::new);
     let options = (!dry_run).then(|| conditions.ask_options(&identity, &api.options));
     let (answer, replayed) = apply(&api.cluster, plan, options).await?;
     let mut response = axum::Json(ImportedStock { dry_run, ..answer }).into_response();
@@ -163,7 +166,10 @@ async fn apply(
     let mut replays = 0;
     while let Some((row, result)) = results.next().await {
         match result {
-            Ok(Imported::Set(changed)) => {
+            Ok(Imported::Set(setting, changed)) => {
+                if let Some(changes) = &mut answer.changes {
+                    changes.extend(StockChange::of(setting, &changed));
+                }
                 replays += usize::from(changed.replayed);
                 answer.add(&row, *changed);
             }
@@ -190,16 +196,16 @@ async fn import_row(
     let doubt = with_retries(retries, || doubts.of_quantity(cluster, row)).await?;
     let has_key = options.as_ref().is_some_and(|options| options.idempotency.is_some());
     let condition = match doubt {
-        None => Condition::default(),
+        None => row.condition(),
         // An earlier attempt may have set the SKU before the doubt arose. No version meets this condition, so the
         // command can only get that attempt's answer again.
         Some(_) if has_key => Condition { one_of: Some(Versions::Listed(Vec::new())), none_of: None },
         Some(refused) => return Ok(Imported::Refused(refused)),
     };
     let result = with_retries(retries, || set(cluster, row, options.clone(), condition.clone())).await;
-    match (result, doubt) {
-        (Err(AskError::VersionMismatch { .. }), Some(refused)) => Ok(Imported::Refused(refused)),
-        (result, _) => result.map(|changed| Imported::Set(Box::new(changed))),
+    match result {
+        Err(AskError::VersionMismatch { .. }) => Ok(Imported::Refused(doubt.unwrap_or_else(|| row.outdated()))),
+        result => result,
     }
 }
 
@@ -239,7 +245,7 @@ async fn set(
     row: &Row,
     options: Option<AskOptions>,
     condition: Condition,
-) -> Result<Changed, AskError<Rejection>> {
+) -> Result<Imported, AskError<Rejection>> {
     let mut setting = row.setting();
     // The stock takes its unshipped units off a count. Those that the file has as sold are left out already.
     if row.sold > 0
@@ -248,10 +254,15 @@ async fn set(
     {
         *counted += row.sold.min(survey.unshipped);
     }
-    match options {
-        Some(options) => change::set(cluster, &row.sku, setting, options, condition).await,
-        None => change::preview(cluster, &row.sku, setting).await,
+    let is_dry_run = options.is_none();
+    let changed = match options {
+        Some(options) => change::set(cluster, &row.sku, setting, options, condition.clone()).await?,
+        None => change::preview(cluster, &row.sku, setting).await?,
+    };
+    if is_dry_run && !condition.holds(changes::version_before(&changed)) {
+        return Ok(Imported::Refused(row.outdated()));
     }
+    Ok(Imported::Set(setting, Box::new(changed)))
 }
 
 fn refusal(sku: String, rejection: &Rejection) -> RefusedRow {

@@ -25,7 +25,8 @@ struct Spellings {
 /// Moves the rows that would create a doubtful SKU to the refused ones.
 pub async fn refuse_doubtful(cluster: &Cluster, plan: &mut Plan, retries: u32) -> Result<(), AskError<Rejection>> {
     // A short file often only updates stock. It then needs no list of all SKUs.
-    if plan.rows.len() <= SHORT_ROWS_MAX && !has_new_sku(cluster, &plan.rows).await? {
+    let is_checked = plan.rows.iter().all(|row| row.if_version.is_some());
+    if is_checked || plan.rows.len() <= SHORT_ROWS_MAX && !has_new_sku(cluster, &plan.rows).await? {
         return Ok(());
     }
     let mut spellings = HashMap::<String, Spellings>::new();
@@ -46,7 +47,8 @@ pub async fn refuse_doubtful(cluster: &Cluster, plan: &mut Plan, retries: u32) -
 
 impl Spellings {
     fn refusal(&self, row: &Row, doubts: &Doubts) -> Option<RefusedRow> {
-        if self.in_shop.contains(&row.sku) {
+        // A row with a version says itself whether its SKU is new.
+        if row.if_version.is_some() || self.in_shop.contains(&row.sku) {
             return None;
         }
         // A program that writes both spellings means two SKUs.

@@ -35,6 +35,8 @@ pub struct Row {
     pub withheld: u64,
     pub is_count: bool,
     pub backorder_limit: Option<i64>,
+    /// The version that the stock must have; 0 if the SKU must be new.
+    pub if_version: Option<u64>,
 }
 
 /// Collects the rows and the errors of a file.
@@ -58,7 +60,7 @@ pub struct Planner {
 impl Row {
     /// A row of which no unit is sold or set aside.
     pub fn new(line: usize, sku: String, units: Option<i64>, is_count: bool, backorder_limit: Option<i64>) -> Self {
-        Self { line, sku, units, sold: 0, withheld: 0, is_count, backorder_limit }
+        Self { line, sku, units, sold: 0, withheld: 0, is_count, backorder_limit, if_version: None }
     }
 
     /// The row's SKU stays as it is. `what` continues a sentence that begins with the SKU.
