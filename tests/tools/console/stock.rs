@@ -54,11 +54,11 @@ async fn a_count_includes_sold_units_for_any_sku() {
     browser.read_in(LEVELS, "6 0 0 6 4 10").await;
 
     browser.press(&format!("Correct {SKU}")).await;
-    browser.fill("Units on hand, as counted", "10").await;
+    browser.fill("Units on the shelf", "10").await;
     browser.read_in("dialog", "The level stays as it is. 6 are available.").await;
-    browser.fill("Units on hand, as counted", "3").await;
+    browser.fill("Units on the shelf", "3").await;
     browser.read_in("dialog", "Orders need 1 more unit than you counted").await;
-    browser.fill("Units on hand, as counted", "8").await;
+    browser.fill("Units on the shelf", "8").await;
     browser.fill("Reason", "count").await;
     browser.read_in("dialog", "2 units will be taken away").await;
 
@@ -73,7 +73,7 @@ async fn a_count_includes_sold_units_for_any_sku() {
     browser.read_in(LEVELS, "5 0 0 5 3 8").await;
 
     browser.press(&format!("Correct {SKU}")).await;
-    browser.fill("Units on hand, as counted", "1").await;
+    browser.fill("Units on the shelf", "1").await;
     browser.fill("Reason", "stolen").await;
     browser.press("Correct").await;
     browser.read_in(LEVELS, "0 0 0 0 3 1").await;
@@ -180,7 +180,7 @@ async fn columns_are_chosen_in_the_preview() {
 
     // The path of this SKU is that of the export.
     browser.press("Correct export").await;
-    browser.fill("Units on hand, as counted", "3").await;
+    browser.fill("Units on the shelf", "3").await;
     browser.fill("Reason", "count").await;
     browser.press("Correct").await;
     browser.read_in(LEVELS, "export Low 3").await;

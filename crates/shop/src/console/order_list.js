@@ -1,7 +1,7 @@
 // The list of orders: search, filters and export.
 
 /* global askToExport, attempt, button, call, choice, empty, field, filters, h, itemList, leftToShip, link, money, PAGE */
-/* global pager, sandboxBadge, statusBadge, statusChoice, table, time, withNames, words */
+/* global pager, sandboxBadge, sentences, statusBadge, statusChoice, table, time, withNames, words */
 /* exported findOrders, orderListHead, showOrders */
 
 const ORDER_STATUSES = [
@@ -24,34 +24,28 @@ const TABS = [
   { name: "Needs attention", status: "needs_attention" },
 ];
 
-/** The parameters that a search text is tried as: their names for people, and the texts that they can match. */
-const SEARCHES = {
-  number: { name: "Order number", pattern: /^#?[0-9a-z]{5}-[0-9a-z]{1,5}$/i },
-  customer_id: { name: "Customer", pattern: /./ },
-  email: { name: "E-mail", pattern: /@/ },
-  sku: { name: "SKU", pattern: /./ },
-};
-
 /** Without a maximum, a browser takes a year of six digits. */
 const LAST_DAY = "9999-12-31";
 
-/** A page of orders. `matched` names the parameters under which the search text was found. */
+/** A page of orders. `filter` has the parameters that select them, so that an export has the same ones. */
 async function findOrders(query) {
-  const find = query.find?.trim() ?? "";
-  const common = { ...filtersOf(query), limit: PAGE, starting_after: query.after };
-  if (find === "") return { ...(await readOrders(common)), matched: [] };
-  if (find.startsWith("ord_")) {
-    const { value, error } = await attempt(call("GET /v1/orders/{id}", { id: find }));
-    if (value !== undefined) return { data: [value], has_more: false, matched: [] };
+  const filter = { ...filtersOf(query), ...(await searchFor(query.find?.trim() ?? "")) };
+  const page = await readOrders({ ...filter, limit: PAGE, starting_after: query.after }).catch((error) => {
+    // The text is too long for any order.
+    if (error.problem?.errors?.[0]?.field === "search") return { data: [], has_more: false };
+    throw error;
+  });
+  return { ...page, filter };
+}
+
+/** The list has no filter for an id, so the order's number stands in for it. */
+async function searchFor(text) {
+  if (text.startsWith("ord_")) {
+    const { value, error } = await attempt(call("GET /v1/orders/{id}", { id: text }));
+    if (value !== undefined) return { number: value.number };
     if (error.status !== 404) throw error;
   }
-  const names = Object.keys(SEARCHES).filter((name) => SEARCHES[name].pattern.test(find));
-  const pages = await Promise.all(names.map((name) => readOrders({ ...common, [name]: find }).catch((error) => {
-    // For example, the text is too long for a SKU.
-    if (error.problem?.errors?.[0]?.field === name) return { data: [], has_more: false };
-    throw error;
-  })));
-  return { ...mergePages(pages), matched: names.filter((_, at) => pages[at].data.length > 0) };
+  return { search: text };
 }
 
 /** One page. The search continues if the server's time has ended before the first match. */
@@ -69,14 +63,6 @@ function filtersOf({ list, status, from, to }) {
     return at.toISOString();
   };
   return { ...WORK_LISTS.get(list)?.filter, status, created_after: from && midnight(from, 0), created_before: to && midnight(to, 1) };
-}
-
-/** One page in the server's order. It ends with the first page that has more, so the next one skips no order. */
-function mergePages(pages) {
-  const unique = new Map(pages.flatMap((page) => page.data).map((order) => [order.id, order]));
-  const all = [...unique.values()].sort((a, b) => Date.parse(b.created_at) - Date.parse(a.created_at) || (a.id < b.id ? -1 : 1));
-  const ends = pages.filter((page) => page.has_more).map((page) => all.findIndex((order) => order.id === page.data.at(-1).id) + 1);
-  return { data: all.slice(0, Math.min(PAGE, ...ends)), has_more: ends.length > 0 || all.length > PAGE };
 }
 
 function showOrders({ data, has_more }, query) {
@@ -132,23 +118,24 @@ function moneyNotes({ payment_status, amount_lost }) {
   return [["due", "refunded", "partially_refunded"].includes(payment_status) && payment_status, amount_lost?.amount > 0 && "dispute_lost"].filter(Boolean);
 }
 
-function orderListHead({ data, matched }, query) {
-  // An order that was found by its id has no filter that an export could use.
-  const canExport = data.length > 0 && (matched.length > 0 || !query.find?.trim());
-  return { actions: canExport && button("Export", () => askToExportOrders(matched, query)) };
+function orderListHead({ data, filter }, query) {
+  return { actions: data.length > 0 && button("Export", () => askToExportOrders(filter, query)) };
 }
 
-function askToExportOrders(matched, query) {
-  const find = query.find?.trim();
-  const list = WORK_LISTS.get(query.list);
-  const chosen = [list && `List: ${list.name}.`, query.status && `Status: ${words(query.status)}.`, query.from && `From ${query.from}.`, query.to && `To ${query.to}.`];
+function askToExportOrders(filter, { find, list, status, from, to }) {
+  const { timeZone } = new Intl.DateTimeFormat().resolvedOptions();
+  const chosen = [
+    WORK_LISTS.has(list) && `List: ${WORK_LISTS.get(list).name}`, find?.trim() && `Search: “${find.trim()}”`,
+    status && `Status: ${words(status)}`, from && `From ${from}`, to && `To ${to}`,
+  ];
+  const lines = filter.to_ship ? "One for each line that is left to ship" : "One for each line of an order";
   askToExport({
     name: "orders", route: "GET /v1/orders/export", format: "excel",
     content: [
-      h("p", {}, [find, ...chosen].some(Boolean) ? ["The file has all orders that match.", ...chosen].filter(Boolean).join(" ") : "The file has all orders."),
-      find && choice("Search", "by", matched.map((name) => [name, `${SEARCHES[name].name}: ${find}`]), matched[0]),
-      choice("Rows", "rows", [["orders", "One for each order"], ["lines", "One for each line of an order"]], "orders"),
-    ].filter(Boolean),
-    queryOf: (form) => ({ ...filtersOf(query), rows: form.get("rows"), ...(find && { [form.get("by")]: find }) }),
+      h("p", {}, sentences(chosen.some(Boolean) ? "The file has all orders that match" : "The file has all orders", ...chosen)),
+      h("p", { class: "quiet" }, `Days and times are in your time zone, ${timeZone}.`),
+      choice("Rows", "rows", [["orders", "One for each order"], ["lines", lines]], "orders"),
+    ],
+    queryOf: (form) => ({ ...filter, rows: form.get("rows"), timezone: timeZone }),
   });
 }

@@ -1,7 +1,7 @@
 // Stock: levels, low ones marked, corrections after a count, and the removal of a SKU.
 
-/* global addPage, ask, askToExport, askToImport, badge, button, call, change, checkbox, count, empty, field, filters */
-/* global h, link, notify, pager, refresh, table, time */
+/* global addPage, ask, askToExport, askToImport, badge, button, call, changeButton, checkbox, count, empty, field, filters */
+/* global h, link, notify, pager, refresh, sentences, table, time */
 /* exported onShelf, unitsText */
 
 const LOW = "quorate-low-stock";
@@ -10,16 +10,22 @@ const STOCK_PAGE = 100;
 const UNITS_MAX = 1e12;
 /** The paths of these SKUs are those of other routes. */
 const ROUTE_NAMES = ["export", "import"];
+/** A browser resolves these segments of a path, so it cannot name such a SKU. */
+const DOTS = [".", ".."];
 const lowLimit = () => Number(localStorage.getItem(LOW) ?? LOW_DEFAULT);
 
 addPage({
   path: "stock", group: "Shop", name: "Stock", icon: "M8 1.8 14 5v6l-6 3.2L2 11V5l6-3.2ZM2 5l6 3.2L14 5M8 8.2v6",
   load: (_, query, before) => (before?.searched_at ? before : findStock(query)),
-  head: ({ data, has_more }, _, { after }) => {
+  head: ({ data, has_more }, _, query) => {
     const low = data.filter((stock) => levelOf(stock) !== null).length;
     return {
-      beside: low > 0 && badge(`${low} low or out of stock${has_more || after ? " on this page" : ""}`, "warn"),
-      actions: [button("Import", askToImport), button("Export", askToExportStock), button("Add SKU", askForSku, { style: "main" })],
+      beside: low > 0 && badge(`${low} low or out of stock${has_more || query.after ? " on this page" : ""}`, "warn"),
+      actions: [
+        changeButton("Import", { route: "POST /v1/inventory/import" }, askToImport),
+        button("Export", () => askToExportStock(stockFilter(query))),
+        changeButton("Add SKU", { route: "PUT /v1/inventory/{sku}" }, askForSku, { style: "main" }),
+      ],
     };
   },
   show: ({ data, has_more, searched_at }, _, query) => [
@@ -34,11 +40,12 @@ addPage({
   ],
 });
 
-/** A search can read all SKUs, so it has a `searched_at` and does not repeat by itself. */
-async function findStock({ find, only, after }) {
-  const isSearch = Boolean(find) || only === "low";
-  const query = { search: find, available_max: only === "low" ? lowLimit() : null, limit: STOCK_PAGE, starting_after: after };
-  const page = await call("GET /v1/inventory", { query, isLong: isSearch });
+const stockFilter = ({ find, only }) => ({ search: find, available_max: only === "low" ? lowLimit() : null });
+
+/** Some searches read many SKUs, so a search has a `searched_at` and does not repeat by itself. */
+async function findStock(query) {
+  const isSearch = Boolean(query.find) || query.only === "low";
+  const page = await call("GET /v1/inventory", { query: { ...stockFilter(query), limit: STOCK_PAGE, starting_after: query.after }, isLong: isSearch });
   return { ...page, searched_at: isSearch && new Date().toISOString() };
 }
 
@@ -61,9 +68,16 @@ function stockTable(stocks) {
 }
 
 function stockActions(stock) {
-  const action = (name, act) => button(name, () => act(stock), { label: `${name} ${stock.sku}`, style: "plain" });
-  return [action("Correct", askToCorrect), !ROUTE_NAMES.includes(stock.sku) && action("Remove", askToRemoveSku)];
+  const { sku: id } = stock;
+  const action = (name, target, press) => changeButton(name, target, press, { label: `${name} ${id}`, style: "plain" });
+  const corrections = [{ route: "POST /v1/inventory/{sku}/adjustments", id }, { route: "PATCH /v1/inventory/{sku}", id }];
+  return !DOTS.includes(id) && [
+    action("Correct", corrections, (adjust, setCount) => askToCorrect(stock, adjust, setCount)),
+    isRemovable(stock) && action("Remove", { route: "DELETE /v1/inventory/{sku}", id }, (change) => askToRemoveSku(stock, change)),
+  ];
 }
+
+const isRemovable = ({ sku, reserved, backordered, unshipped }) => !ROUTE_NAMES.includes(sku) && reserved === 0 && backordered === 0 && unshipped === 0;
 
 function noStockText({ find, only, after }) {
   if (only === "low") return "Nothing is low.";
@@ -83,11 +97,16 @@ function filterStock({ find, low, only }) {
   else location.hash = address;
 }
 
-function askToExportStock() {
-  askToExport({ name: "stock", route: "GET /v1/inventory/export", content: h("p", {}, "The file has all SKUs. It can be imported again.") });
+function askToExportStock(filter) {
+  const { search, available_max: most } = filter;
+  const conditions = [search && `that contain “${search}”`, most !== null && `with at most ${count(most, "available unit")}`];
+  askToExport({
+    name: "stock", route: "GET /v1/inventory/export", queryOf: () => filter,
+    content: h("p", {}, `${["The file has all SKUs", ...conditions].filter(Boolean).join(" ")}. It can be imported again.`),
+  });
 }
 
-function askForSku() {
+function askForSku(change) {
   ask({
     title: "Add SKU", confirm: "Add",
     content: [
@@ -97,10 +116,10 @@ function askForSku() {
     act: async (form) => {
       const sku = form.get("sku").trim();
       if (sku === "") throw new Error("Enter a SKU.");
-      if (ROUTE_NAMES.includes(sku)) throw new Error(`The name "${sku}" is reserved. Choose another SKU.`);
+      if ([...ROUTE_NAMES, ...DOTS].includes(sku)) throw new Error(`The name "${sku}" is reserved. Choose another SKU.`);
       const body = { on_hand: Number(form.get("on_hand")) };
       // Only if it is not there yet.
-      await change("PUT /v1/inventory/{sku}", { id: sku, body, headers: { "if-match": '"0"' } }).catch((error) => {
+      await change({ id: sku, body, headers: { "if-match": '"0"' } }).catch((error) => {
         throw error.status === 412 ? new Error(`${sku} exists already. Use "Correct" to change its units.`) : error;
       });
       notify(`${sku} is in stock.`);
@@ -108,51 +127,55 @@ function askForSku() {
   });
 }
 
-function askToRemoveSku({ sku, on_hand }) {
+function askToRemoveSku(stock, change) {
+  const { sku } = stock;
   ask({
-    title: `Remove ${sku}`, confirm: "Remove SKU", isDanger: true,
-    content: h("p", {}, `This removes the SKU with its ${count(on_hand, "unit")} on hand and its earlier corrections. Its old orders stay.`),
+    subject: sku, title: `Remove ${sku}`, confirm: "Remove SKU", isDanger: true,
+    seen: stock, read: () => readStock(sku), isPossible: isRemovable,
+    content: ({ on_hand }) => h("p", {}, `This removes the SKU with its ${count(on_hand, "unit")} on hand and its earlier corrections. Its old orders stay.`),
     act: async () => {
-      await change("DELETE /v1/inventory/{sku}", { id: sku });
+      await change();
       notify(`${sku} is removed.`);
     },
   });
 }
 
-/** Sends the difference to the units on the shelf, with its reason. A sale during the count does not change that difference. */
-async function askToCorrect(shown) {
-  let stock = shown;
+/** A sale during the count changes the version but not the shelf, so it does not make the dialog ask again. */
+async function askToCorrect(stock, adjust, setCount) {
   const { sku } = stock;
-  if (stock.unshipped === undefined) {
-    notify(`The unshipped units of ${sku} are not known yet. Try again later.`);
-    return;
-  }
   const past = await call("GET /v1/inventory/{sku}/adjustments", { id: sku, query: { limit: 5 } }).catch(() => ({ data: [] }));
-  const deltaOf = (form) => Number(form.get("counted")) - onShelf(stock);
-  const fields = () => [
-    h("p", {}, "Count all units on the shelf, also those that are sold and not shipped yet."),
-    field("Units on hand, as counted", "counted", { type: "number", min: 0, max: UNITS_MAX, value: onShelf(shown), required: true },
-      `Expected on the shelf: ${unitsText(onShelf(stock))}. Sold and not shipped: ${unitsText(stock.unshipped)}. Reserved: ${stock.reserved.toLocaleString()}.`),
-    field("Reason", "reason", { maxlength: 256, required: true, placeholder: "Stock count, broken, delivery …" }),
-    past.data.length > 0 && h("details", {}, h("summary", {}, past.has_more ? `The latest ${past.data.length} corrections` : "Earlier corrections"), h("ul", {}, past.data.map(pastCorrection))),
-  ];
-  const dialog = ask({
-    title: `Correct ${sku}`, confirm: "Correct", content: fields(),
-    preview: (form) => (form.get("counted") === "" ? "Enter the count." : describeCorrection(stock, deltaOf(form))),
-    act: async (form) => {
-      const [expected, present] = [onShelf(stock), await readStock(sku)];
-      if (present.unshipped === undefined) throw new Error("The unshipped units are not known yet. Try again later.");
-      stock = present;
-      dialog.redraw(fields());
-      if (onShelf(stock) !== expected) throw new Error("The units on the shelf have changed. Check your count, then confirm again.");
-      const delta = deltaOf(form);
-      if (delta === 0) return notify(`${sku}: the count is as expected.`);
-      // An adjustment takes only free units. The count itself records the rest as missing.
-      const adjusted = Math.max(delta, stock.reserved - stock.on_hand);
-      if (adjusted !== 0) await change("POST /v1/inventory/{sku}/adjustments", { id: sku, body: { delta: adjusted, reason: form.get("reason") } });
-      if (adjusted !== delta) await change("PATCH /v1/inventory/{sku}", { id: sku, body: { counted: Number(form.get("counted")) } });
-      return notify(`${sku}: ${signed(delta)} units.`);
+  ask({
+    subject: sku, title: `Correct ${sku}`, confirm: "Correct",
+    seen: stock, read: () => readStock(sku), factsOf: onShelf,
+    content: (seen) => [
+      h("p", {}, "Count all units on the shelf, also those that are sold and not shipped yet."),
+      field("Units on the shelf", "counted", { type: "number", min: 0, max: UNITS_MAX, value: onShelf(seen), required: true },
+        `Expected: ${unitsText(onShelf(seen))}. Sold and not shipped: ${unitsText(seen.unshipped)}. Reserved: ${unitsText(seen.reserved)}.`),
+      onShelf(seen) !== null && field("Reason", "reason", { maxlength: 256, required: true, placeholder: "Stock count, broken, delivery …" }),
+      past.data.length > 0 && h("details", {},
+        h("summary", {}, past.has_more ? `The latest ${past.data.length} corrections` : "Earlier corrections"), h("ul", {}, past.data.map(pastCorrection))),
+    ],
+    preview: (form, seen) => (form.get("counted") === "" ? "Enter the count." : describeCorrection(seen, Number(form.get("counted")))),
+    act: async (form, { seen }) => {
+      const counted = Number(form.get("counted"));
+      if (counted === onShelf(seen)) return notify(`${sku}: the count is as expected.`);
+      await correctStock(seen, { counted, reason: form.get("reason") }, adjust, setCount);
+      return notify(`${sku}: ${count(counted, "unit")} on the shelf.`);
     },
+  });
+}
+
+/** An adjustment keeps the reason, but takes only free units. The count itself records the rest as missing. */
+async function correctStock(stock, { counted, reason }, adjust, setCount) {
+  if (onShelf(stock) === null) return setCount({ body: { counted } });
+  const difference = counted - onShelf(stock);
+  const delta = Math.max(difference, stock.reserved - stock.on_hand);
+  if (delta === 0) return setCount({ body: { counted } });
+  const adjusted = await adjust({ body: { delta, reason } });
+  if (delta === difference) return adjusted;
+  return setCount({ body: { counted }, headers: { "if-match": `"${adjusted.version}"` } }).catch((error) => {
+    const rest = error.status === 412 ? "The stock has changed before the missing ones were recorded. Check your count, then confirm again." : error.message;
+    throw new Error(sentences(`${count(-delta, "free unit was", "free units were")} taken away`, rest), { cause: error });
   });
 }
 
@@ -163,7 +186,9 @@ async function readStock(sku) {
   return data.find((stock) => stock.sku === sku);
 }
 
-function describeCorrection(stock, delta) {
+function describeCorrection(stock, counted) {
+  if (onShelf(stock) === null) return "The sold units are added up from the orders. The others will be on hand.";
+  const delta = counted - onShelf(stock);
   const gain = delta - (stock.missing ?? 0);
   const missing = stock.reserved - (stock.on_hand + gain);
   if (missing > 0) return `Orders need ${count(missing, "more unit")} than you counted. Nothing is on sale until you cancel those items or get new stock.`;

@@ -1,9 +1,8 @@
-// Imports a stock file, after a preview of what it changes.
+// Imports a stock file. It sends the changes that the preview has shown, each with the version of its stock.
 
-/* global ask, call, change, choice, count, field, h, notify, onShelf, table, unitsText */
+/* global ask, call, choice, count, field, h, notify, onShelf, sentences, table, unitsText */
 /* exported askToImport */
 
-const IMPORT = "POST /v1/inventory/import";
 const MEDIA_TYPES = { json: "application/json", jsonl: "application/jsonl", ndjson: "application/jsonl" };
 /** A byte order mark in the file takes precedence over the choice. */
 const CHARSETS = [
@@ -24,8 +23,10 @@ const COLUMN_LABELS = {
 const OTHER_UNITS = { on_hand: "counted", counted: "on_hand" };
 /** Rows of each kind that a dialog lists. */
 const ROWS_SHOWN = 100;
+/** SKUs that the message about an outdated preview names. */
+const OUTDATED_NAMED = 5;
 
-function askToImport() {
+function askToImport(change) {
   /** The chosen file: `{source, body, headers, named}`, and after its dry run `report` or `error`. */
   let chosen = null;
   let charset = CHARSETS[0][0];
@@ -36,7 +37,7 @@ function askToImport() {
     if (current !== null) Object.assign(current, await previewImport(current));
     dialog.redraw(fields());
   };
-  const chooseFile = ({ target: { files: [file] } }) => check(file === undefined ? null : { source: bytesOf(file), headers: [] }, {});
+  const chooseFile = ({ target }) => check(target.files.length === 0 ? null : { source: takeFile(target), headers: [] }, {});
   const chooseCharset = ({ target: { value } }) => {
     charset = value;
     // The headers can read differently now.
@@ -60,18 +61,40 @@ function askToImport() {
     act: async () => {
       if (chosen.error !== undefined) throw new Error("Nothing was imported. Choose another charset or other columns, or correct the file and choose it again.");
       if (chosen.report === undefined) throw new Error("Nothing was imported yet. Check the preview, then confirm again.");
-      const report = await change(IMPORT, { query: columnQuery(chosen.named), body: await chosen.body, isInParts: true });
-      notify(`${count(report.imported, "SKU")} imported.`);
+      const { changes, refused } = chosen.report;
+      const done = changes.length === 0 ? { imported: 0, refused: [] } : await change({ body: changes, isInParts: true, isLong: true });
+      const outdated = done.refused.filter(({ reason }) => reason === "version-mismatch");
+      if (outdated.length > 0) {
+        await check(chosen, chosen.named);
+        throw new Error(outdatedText(done.imported, outdated));
+      }
+      notify(done.imported === 0 ? "No SKU was changed." : `${count(done.imported, "SKU")} imported.`);
+      const left = [...refused, ...done.refused];
       // After this dialog has closed.
-      if (report.refused.length > 0) setTimeout(() => showRefused(report));
+      if (left.length > 0) setTimeout(() => showRefused({ refused: left }));
     },
   });
 }
 
-/** Copies the file's bytes, so the import sends what the preview has checked. */
-async function bytesOf(file) {
+function outdatedText(imported, outdated) {
+  const more = outdated.length - OUTDATED_NAMED;
+  const names = outdated.slice(0, OUTDATED_NAMED).map(({ sku }) => `“${sku}”`).join(", ") + (more > 0 ? ` and ${count(more, "more SKU")}` : "");
+  const result = imported === 0 ? "nothing was done" : `only ${count(imported, "other SKU was", "other SKUs were")} imported`;
+  return sentences(`The stock of ${names} has changed meanwhile, so ${result}`, "Check the new preview, then confirm again");
+}
+
+/**
+ * Returns a copy of the chosen file, and puts that copy into the input. A browser reports no change if the user chooses
+ * the file that the input has already, even if it was corrected since.
+ */
+async function takeFile(input) {
+  const [file] = input.files;
   const extension = /\.(json|jsonl|ndjson)$/i.exec(file.name)?.[1].toLowerCase();
-  return new Blob([await file.arrayBuffer()], { type: MEDIA_TYPES[extension] ?? "text/csv" });
+  const copy = new File([await file.arrayBuffer()], file.name, { type: MEDIA_TYPES[extension] ?? "text/csv" });
+  const transfer = new DataTransfer();
+  transfer.items.add(copy);
+  if (input.files[0] === file) input.files = transfer.files;
+  return copy;
 }
 
 async function withCharset(source, charset) {
@@ -82,7 +105,7 @@ async function withCharset(source, charset) {
 /** The result of a dry run. The headers come with the report, and also with the errors of a table. */
 async function previewImport({ body, headers, named }) {
   try {
-    const report = await call(IMPORT, { body: await body, query: { dry_run: true, ...columnQuery(named) } });
+    const report = await call("POST /v1/inventory/import", { body: await body, query: { dry_run: true, changes: true, ...columnQuery(named) } });
     return { report, headers: report.headers ?? headers };
   } catch (error) {
     return { error, headers: error.problem?.headers ?? headers };
