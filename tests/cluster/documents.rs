@@ -134,6 +134,23 @@ async fn bad_lines_are_named_and_all_others_are_imported() {
 }
 
 #[tokio::test]
+async fn different_ids_with_the_same_text_are_not_merged() {
+    let cluster = Cluster::start(1).await;
+    let uuid = r#""73ffd264-44b3-4c69-90e8-e7d1dfc035d4""#;
+    let (binary, wrapped) =
+        (r#"{"$binary":{"base64":"c//SZESzTGmQ6OfR38A11A==","subType":"04"}}"#, format!(r#"{{"$uuid":{uuid}}}"#));
+    let different = [("7", r#""7""#), (r#""8""#, "8.0"), (r#"{"$oid":"ab"}"#, r#""ab""#), (uuid, binary)];
+    let equal = [("7", r#"{"$numberLong":"7"}"#), ("8.0", "8"), (r#"{"$symbol":"a"}"#, r#""a""#), (&wrapped, binary)];
+    let file = |pairs: [(&str, &str); 4]| {
+        pairs.map(|(one, other)| format!("{{\"_id\":{one},\"is\":\"first\"}}\n{{\"_id\":{other}}}\n")).concat()
+    };
+    assert_eq!(bad_places(&import(&cluster, "different", file(different), &[]).await), ["2", "4", "6", "8"]);
+    assert_eq!(export(&cluster, "different").await.matches("first").count(), 4);
+    let said = succeeded(&import(&cluster, "equal", file(equal), &[]).await);
+    assert_eq!(said, "imported 8 documents: 4 created, 4 replaced\n");
+}
+
+#[tokio::test]
 async fn interrupted_import_is_repeated_and_the_last_line_of_an_id_counts() {
     let cluster = Cluster::start_with(1, &["--set", "http.body_bytes_max=8KiB"]).await;
     let node = cluster.node(0);

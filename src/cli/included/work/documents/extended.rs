@@ -1,6 +1,7 @@
 //! Turns MongoDB's Extended JSON into the plain values that queries find. Its relaxed and its canonical form give the same
 //! result. A type without a plain value, such as `$regularExpression` or NaN, keeps its wrapper.
 
+use super::ids::IdType;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use jiff::{SignedDuration, civil::date};
 use quorate_work::json::JsonText;
@@ -9,8 +10,12 @@ use serde::Deserialize;
 /// An object with exactly one of these fields.
 #[derive(Deserialize)]
 enum Wrapper {
-    #[serde(rename = "$oid", alias = "$uuid", alias = "$symbol")]
-    Text(String),
+    #[serde(rename = "$oid")]
+    ObjectId(String),
+    #[serde(rename = "$uuid")]
+    Uuid(String),
+    #[serde(rename = "$symbol")]
+    Symbol(String),
     #[serde(rename = "$numberInt", alias = "$numberLong", alias = "$numberDouble", alias = "$numberDecimal")]
     Number(String),
     #[serde(rename = "$date")]
@@ -46,6 +51,20 @@ pub fn plain(json: &str) -> String {
 /// Well-formed JSON without white space.
 pub fn compact(json: &str) -> String {
     rewrite(json, |_| None)
+}
+
+/// The type of an id whose plain value is a text or a number.
+pub fn id_type(json: &str) -> IdType {
+    if json.starts_with('"') {
+        return IdType::Text;
+    }
+    match serde_json::from_str(json) {
+        Ok(Wrapper::Symbol(_)) => IdType::Text,
+        Ok(Wrapper::ObjectId(_)) => IdType::ObjectId,
+        Ok(Wrapper::Uuid(_) | Wrapper::Binary(_)) => IdType::Uuid,
+        Ok(Wrapper::Date(_)) => IdType::Date,
+        Ok(Wrapper::Number(_)) | Err(_) => IdType::Number,
+    }
 }
 
 /// `replace` gets the text from each `{` on. It returns the number of bytes to replace, and their replacement.
@@ -84,7 +103,7 @@ fn unwrapped(json: &str) -> Option<(usize, String)> {
 fn value(wrapper: Wrapper) -> Option<String> {
     let text = match wrapper {
         Wrapper::Number(digits) => return number(&digits),
-        Wrapper::Text(text) => text,
+        Wrapper::ObjectId(text) | Wrapper::Uuid(text) | Wrapper::Symbol(text) => text,
         Wrapper::Date(Date::Relaxed(text)) => with_colon(text),
         Wrapper::Date(Date::Legacy(ms)) => time(ms)?,
         Wrapper::Date(Date::Canonical { ms }) => time(ms.parse().ok()?)?,

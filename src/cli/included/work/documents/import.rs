@@ -2,10 +2,11 @@
 //!
 //! The id of a document chooses its lane, and a lane sends one batch at a time. So the last document with an id counts.
 //! Lanes divide the ids as shards do. So a batch reaches few shards, and rising ids arrive there in order.
-//! The reader waits while a lane is full, which bounds the memory.
+//! The reader waits while a lane is full, which bounds the memory for documents.
 
 use super::{
     Collection, Import, Progress, RETRY_TIME, counted,
+    ids::SeenIds,
     line::Line,
     records::{self, Place},
 };
@@ -96,10 +97,12 @@ fn fill_lanes(
     report: &Mutex<Report>,
 ) -> io::Result<()> {
     let mut lanes: Vec<Lane> = senders.into_iter().map(|sender| Lane { batch: Vec::new(), bytes: 0, sender }).collect();
-    records::split(input, &mut |place, record| match record
-        .map_err(str::to_owned)
-        .and_then(|record| Line::read(record, collection, id_field))
-    {
+    let mut seen = SeenIds::default();
+    let mut read = |record: &[u8]| {
+        let line = Line::read(record, collection, id_field)?;
+        seen.add(&line.id, line.id_type).map(|()| line)
+    };
+    records::split(input, &mut |place, record| match record.map_err(str::to_owned).and_then(&mut read) {
         Ok(line) => {
             let ShardId(lane) = ShardId::of(&[collection, ":", &line.id].concat(), LANES);
             lanes[usize::from(lane)].add(place, line.entry())

@@ -3,7 +3,10 @@
 //! A line is usually the document itself, with its id in the field `_id`. A document that would not come back from that
 //! form is wrapped: `{"_id": …, "$document": …, "$expires_at": …}`.
 
-use super::extended::{compact, plain, quoted};
+use super::{
+    extended::{compact, id_type, plain, quoted},
+    ids::IdType,
+};
 use quorate_entity::EntityKey;
 use quorate_http::time::parse_rfc3339;
 use quorate_work::{
@@ -23,6 +26,9 @@ const SHOWN_CHARS_MAX: usize = 80;
 #[derive(Deserialize)]
 pub struct Line {
     pub id: String,
+    /// The type that the id has in a file.
+    #[serde(skip)]
+    pub id_type: IdType,
     document: JsonText,
     expires_at: Option<String>,
 }
@@ -47,7 +53,12 @@ impl Line {
         if document.len() > DOCUMENT_BYTES_MAX {
             return Err(format!("the document takes {} bytes; the limit is {DOCUMENT_BYTES_MAX}", document.len()));
         }
-        Ok(Self { id: checked_id(&plain(id), collection)?, document: JsonText::from_checked(document), expires_at })
+        Ok(Self {
+            id: checked_id(&plain(id), collection)?,
+            id_type: id_type(id),
+            document: JsonText::from_checked(document),
+            expires_at,
+        })
     }
 
     /// The line of an export, with its line break.

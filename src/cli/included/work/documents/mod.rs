@@ -6,6 +6,7 @@
 
 mod export;
 mod extended;
+mod ids;
 mod import;
 mod line;
 mod records;
