@@ -1,5 +1,6 @@
 //! Clusters in which some nodes speak the protocol of the last release.
 
+mod documents;
 mod trials;
 
 use crate::{
@@ -46,6 +47,7 @@ async fn takes_effect(feature: Feature, last: &Node) -> bool {
             let path = format!("/v1/reservations/{}", cart["id"].as_str().unwrap_or("res_none"));
             ask_shop(last, "PATCH", &path, serde_json::json!({"items": items(2)})).await["items"] == items(2)
         }
+        Feature::EntryFields => documents::entries_are_sorted_by_their_ids(last).await,
         Feature::SkuRemoval => {
             ask_shop(last, "PUT", "/v1/inventory/mgu", serde_json::json!({"on_hand": 1})).await;
             ask_shop(last, "DELETE", "/v1/inventory/mgu", serde_json::json!({})).await["deleted"] == true

@@ -39,6 +39,7 @@ macro_rules! features {
 
 features! {
     ReservationChanges = 7, "a change of a reservation's items";
+    EntryFields = 7, "an index on the id or the times of a document's entry";
     SkuRemoval = 7, "the removal of a SKU";
     ShortCounts = 7, "a count of the shelf below the reserved and unshipped units";
     ActorFailed = 7, "the error that names the failure of a hosted actor";
