@@ -3,6 +3,7 @@
 mod batch;
 mod find;
 mod indexes;
+mod names;
 mod parameters;
 mod patch;
 
@@ -240,8 +241,9 @@ pub async fn delete(
 ///
 /// A query has a parameter `eq.<field>=<value>` for each leading field of an index, such as `eq.status=open`. A value is
 /// JSON if it parses as JSON, and otherwise text. In its place, `in.<field>` takes a JSON array of up to 100 values, such
-/// as `in.status=["open","paid"]`. `order`, `prefix` and the bounds apply to the last field of the index. The owners of all
-/// shards must answer a query or a count, whatever `consistency` is.
+/// as `in.status=["open","paid"]`. `order` names the last field of the index, and `prefix` and the bounds apply to that
+/// field. A field can also be the entry's own `id`, `created_at` or `updated_at`. The owners of all shards must answer a query
+/// or a count, whatever `consistency` is.
 #[utoipa::path(
     get, operation_id = "list_documents", path = "/v1/documents/{collection}", tag = "documents",
     params(("collection" = String, Path, example = "users"), parameters::QueryParams, PageParams, ConsistencyParam),
@@ -258,7 +260,8 @@ pub async fn list(
 ) -> Result<JsonBody<FoundDocuments>, Problem> {
     let mut params = Params::of(&uri)?;
     let asked = Asked::of(&mut params)?;
-    let (query, projection) = (parameters::query(&mut params)?, parameters::projection(&mut params)?);
+    let query = parameters::Conditions::take(&mut params)?;
+    let projection = parameters::projection(&mut params)?;
     let is_count = params.flag("count")?;
     params.finish()?;
     let collection = checked("collection", collection)?;

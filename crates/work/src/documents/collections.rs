@@ -1,16 +1,20 @@
 //! Collections: their names and sizes, their indexes, and queries.
 //!
 //! ```text
-//! declaration ─▶ builder of each shard ─▶ rows in every replica ◀─ finder of each shard ◀─ query
+//! declaration ─▶ builder of each shard ─▶ rows in every replica ◀─ finder of each shard ◀─ sorter ◀─ query
 //! ```
 
 pub mod builder;
 pub mod counter;
 pub mod declaration;
+pub mod field;
 pub mod finder;
 pub mod index;
+pub mod place;
 pub mod query;
+pub mod sorter;
 pub mod texts;
+pub mod usage;
 pub mod value;
 
 use super::{Document, batch::BatchWriter};
@@ -30,6 +34,7 @@ pub fn register(app: Builder) -> Builder {
         node.owner_service(|shard| Arc::new(finder::Positions(shard)));
         node.owner_service(|shard| Arc::new(finder::Finder(shard)));
         node.owner_service(|shard| Arc::new(counter::Counter(shard)));
+        node.owner_service(|shard| Arc::new(usage::UsageReader(shard)));
         let handle = node.node();
         node.owner_service(move |shard| Arc::new(BatchWriter(shard, handle.clone())));
         node.owner_service(|shard| Arc::new(builder::Progress(shard)));

@@ -188,8 +188,11 @@ impl Entity for Document {
         state.exists_at(now_ms)
     }
 
-    fn index_keys(definition: &str, state: &State) -> Vec<Vec<u8>> {
-        state.json.as_ref().map(|json| collections::index::keys(definition, json.as_str())).unwrap_or_default()
+    fn index_keys(definition: &str, id: &str, state: &State) -> Vec<Vec<u8>> {
+        if state.json.is_none() {
+            return Vec::new();
+        }
+        collections::index::keys(definition, collections::field::Entry { key: id, state })
     }
 
     fn rows(state: &State) -> Vec<Row> {
@@ -204,6 +207,12 @@ impl State {
     /// True if there is a document. One that has expired is gone, even before its timer fires.
     pub fn exists_at(&self, now_ms: u64) -> bool {
         self.json.is_some() && self.expires_at_ms.is_none_or(|expires_at_ms| now_ms < expires_at_ms)
+    }
+
+    /// True if the document, which has the version `present`, was created after another one had the version `earlier`.
+    pub(crate) fn is_created_after(&self, earlier: u64, present: u64) -> bool {
+        let start = Effect::start_version(&[Effect::versions_from(self.created_at_ms)]);
+        (earlier..present).contains(&start)
     }
 }
 
@@ -235,6 +244,11 @@ fn save(
 
 fn erase() -> Decision<Document> {
     Decision::reply(Reply::Deleted).with(Effect::cancel_schedule(EXPIRY)).with(Effect::erase())
+}
+
+/// The id of a document in the id of its entity.
+pub(crate) fn id_of(key: &str) -> &str {
+    key.split_once(':').map_or(key, |(_, id)| id)
 }
 
 /// The collection in an id.

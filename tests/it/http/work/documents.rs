@@ -4,7 +4,9 @@ mod batches;
 mod everyday;
 mod find;
 mod json_patch;
+mod long_values;
 mod model;
+mod own_fields;
 
 use super::*;
 
@@ -34,6 +36,28 @@ async fn a_document_is_stored_patched_and_deleted_under_conditions() {
         assert_eq!(put(2, "9").header("if-match", old).problem().await.1, "version-mismatch", "{old}");
     }
     put(2, "9").header("if-match", again.header("etag")).await_answer().await.is(200);
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn repeated_patch_shows_no_document_that_was_deleted() {
+    let shop = start(1).await;
+    for (key, content_type, body) in [
+        ("merge", "application/merge-patch+json", r#"{"seen": true}"#),
+        ("operations", "application/json-patch+json", r#"[{"op": "add", "path": "/seen", "value": true}]"#),
+    ] {
+        let put = |body: &'static str| shop.send("PUT", ADA).text(body).await_answer();
+        let patch = || shop.send("PATCH", ADA).key(key).header("content-type", content_type).raw(body).await_answer();
+        put(r#"{"name": "Lovelace"}"#).await;
+        let first = patch().await.is(200).text;
+        put("{}").await.is(200);
+        assert_eq!(patch().await.is(200).text, first, "the document was only changed");
+        shop.send("DELETE", ADA).await_answer().await.is(200);
+        assert!(!patch().await.is(404).text.contains("Lovelace"));
+        put("{}").await.is(201);
+        assert!(!patch().await.is(404).text.contains("Lovelace"), "another document has its id");
+        assert_eq!(shop.get(ADA).await_answer().await.is(200).text, "{}");
+    }
     shop.stop().await;
 }
 

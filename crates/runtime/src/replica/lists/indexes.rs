@@ -242,7 +242,8 @@ impl AppliedState {
 
     fn rows_in_index(&self, scope: &Scope, index: &Index, entity: &EntityKey, state: &State) -> Vec<Vec<u8>> {
         let Some(entity_type) = self.registry.entity_type(&entity.entity_type) else { return Vec::new() };
-        let keys = || guard("index_keys", entity_type.name(), || entity_type.index_keys(&index.definition, state));
+        let keys =
+            || guard("index_keys", entity_type.name(), || entity_type.index_keys(&index.definition, &entity.id, state));
         let keys = under_lock::run(Code::Rows, entity, keys).unwrap_or_else(|_| {
             tracing::error!(%entity, index = %index.definition, "cannot compute the keys of an entity; it is not indexed");
             Vec::new()

@@ -6,6 +6,7 @@ use crate::{
     documents::collections::{
         builder,
         declaration::{ALL, Declaration, Declared},
+        field::{self, OwnField},
         index::{self, FIELDS_MAX},
     },
     tasks::id::{checked, is_queue},
@@ -26,7 +27,10 @@ use quorate_http::{
     reply::{self, List},
     routes,
 };
-use quorate_runtime::cluster::{Consistency, Listing};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{Cluster, Consistency, Listing},
+};
 use serde::{Deserialize, Serialize};
 use utoipa::{
     ToSchema,
@@ -97,6 +101,7 @@ pub async fn put(Path(name): Path<String>, change: Change<PutIndexes>) -> Result
     let change = change.try_map(declared)?;
     let options = change.ask_options();
     let Change { api, conditions, value: declared, .. } = change;
+    let declared = with_stored_names(&api.cluster, declared)?;
     if !declared.indexes.is_empty() {
         Box::pin(check_room(&api, &name)).await?;
     }
@@ -166,7 +171,7 @@ impl IndexedCollection {
         let view = |fields: Vec<String>| {
             let status =
                 if ready.contains(&index::definition(&fields)) { IndexStatus::Ready } else { IndexStatus::Building };
-            IndexView { fields, status }
+            IndexView { fields: field::all_shown(&fields), status }
         };
         Self { name, indexes: declared.indexes.into_iter().map(view).collect(), version }
     }
@@ -208,7 +213,7 @@ fn declared(body: PutIndexes) -> Result<Declared, Problem> {
             continue;
         }
         for (at, field) in fields.iter().enumerate() {
-            if let Err(detail) = index::check_field(field) {
+            if let Err(detail) = field::check_name(field) {
                 errors.push(FieldError { field: format!("indexes[{number}][{at}]"), detail });
             }
         }
@@ -219,9 +224,25 @@ fn declared(body: PutIndexes) -> Result<Declared, Problem> {
     if errors.is_empty() { Ok(Declared { indexes }) } else { Err(Problem::validation(errors)) }
 }
 
+/// Until all nodes know the fields of an entry, a name such as `id` means only the field of the documents.
+fn with_stored_names(cluster: &Cluster, mut declared: Declared) -> Result<Declared, Problem> {
+    for name in declared.indexes.iter_mut().flatten() {
+        if field::is_qualified(name) {
+            cluster.require(Feature::EntryFields)?;
+        } else if let Some(own) = OwnField::named(name)
+            && cluster.supports(Feature::EntryFields)
+        {
+            *name = own.in_either();
+        }
+    }
+    Ok(declared)
+}
+
 fn indexes_schema() -> ArrayBuilder {
     let field = ObjectBuilder::new().schema_type(Type::String).min_length(Some(1)).max_length(Some(128));
     let index = ArrayBuilder::new().items(field).min_items(Some(1)).max_items(Some(FIELDS_MAX));
-    let description = "The fields of each index. Dots name nested fields, and each element of an array counts.";
+    let description = "The fields of each index. Dots name nested fields, and each element of an array counts. `id`, \
+                       `created_at` and `updated_at` are the entry's own, unless the documents have such a field. \
+                       `.id` is always the entry's, and `.document.id` always the document's.";
     ArrayBuilder::new().items(index).max_items(Some(INDEXES_MAX)).description(Some(description))
 }

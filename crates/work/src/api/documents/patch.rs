@@ -4,7 +4,7 @@ use super::{Name, check_size, respond, write};
 use crate::{
     api::openapi::WriteHeaders,
     documents::{
-        Command, Reply,
+        Command, Document, Reply,
         operations::{self, Outcome, Refusal},
     },
     json::JsonText,
@@ -22,6 +22,7 @@ use quorate_http::{
     problem::{Code, Problem},
     routes,
 };
+use quorate_runtime::cluster::Consistency;
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -119,7 +120,12 @@ pub async fn patch(
         _ => None,
     };
     match outcome {
-        Some(Outcome::Applied(json)) => Ok(respond(StatusCode::OK, &json, &answer)),
+        Some(Outcome::Applied(json)) => {
+            if answer.replayed {
+                check_not_deleted(&api, &name, answer.version).await?;
+            }
+            Ok(respond(StatusCode::OK, &json, &answer))
+        }
         Some(Outcome::Refused(refusal)) => {
             Err(Problem { is_decision: true, replayed: answer.replayed, ..problem(refusal) })
         }
@@ -127,6 +133,22 @@ pub async fn patch(
         None if answer.replayed => Err(Problem::key_reused()),
         None => Err(Problem::new(Code::Internal, "the document gave no answer")),
     }
+}
+
+/// The reply under an idempotency key has the whole document, and outlasts it. It must not show a document that was
+/// deleted or erased, also if another one has its id now. `version` is that of the reply.
+async fn check_not_deleted(api: &Api, name: &Name, version: u64) -> Result<(), Problem> {
+    let found = api.cluster.entity::<Document>(name.key()).state(Consistency::Linearizable).await;
+    // The error of a read says that nothing has happened, but the patch has taken effect.
+    let found = found.map_err(|error| {
+        Problem::new(Code::OutcomeUnknown, format!("the patch was applied, but its result cannot be read now: {error}"))
+            .retry_after(1)
+    })?;
+    if found.state.exists_at(api.cluster.now_ms()) && !found.state.is_created_after(version, found.version) {
+        return Ok(());
+    }
+    let detail = format!("the patch was applied, but the document `{}/{}` was deleted since", name.collection, name.id);
+    Err(Problem { is_decision: true, replayed: true, ..Problem::new(Code::NotFound, detail) })
 }
 
 fn problem(refusal: Refusal) -> Problem {

@@ -6,6 +6,7 @@
 
 use super::{
     SIZES,
+    field::Entry,
     finder::{Refused, oversized},
     index,
     query::Plan,
@@ -119,8 +120,8 @@ impl Counting<'_> {
         for step in ids.chunks(STEP_DOCUMENTS) {
             for id in step {
                 let state = self.shard.look::<Document, _>(id, State::clone)?;
-                let json = state.filter(|state| state.exists_at(self.shard.now_ms())).and_then(|state| state.json);
-                match json.and_then(|json| self.plan.position(id, json.as_str())) {
+                let state = state.filter(|state| state.exists_at(self.shard.now_ms()));
+                match state.and_then(|state| self.plan.position(Entry { key: id, state: &state })) {
                     Some(_) => self.matching.insert(hash(id)),
                     None => self.matching.remove(&hash(id)),
                 };

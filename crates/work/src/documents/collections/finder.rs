@@ -4,6 +4,7 @@
 //! the keys alone, and the shards then read only the documents before it.
 
 use super::{
+    field::Entry,
     index::{self, Section},
     query::Plan,
 };
@@ -20,7 +21,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 /// A page ends when its documents have this size, in bytes.
-const PAGE_BYTES_MAX: usize = 4 << 20;
+pub(super) const PAGE_BYTES_MAX: usize = 4 << 20;
 /// A shard's part ends when its documents have this size, in bytes.
 const PART_BYTES_MAX: usize = 256 << 10;
 /// Number of rows that a shard reads at once after a step with rows that it had to skip.
@@ -89,7 +90,7 @@ impl From<Unavailable> for Refused {
     }
 }
 
-/// A page of the result. Every shard must answer. A page with a rest is never empty.
+/// A page of the result in the order of the index. Every shard must answer. A page with a rest is never empty.
 pub async fn find(cluster: &Cluster, mut search: Search, timeout: Duration) -> Result<Part, Refused> {
     let _step = cluster.begin_service_step("query", None).await?;
     let (limit, deadline) = (search.limit, Instant::now() + SKIP_TIME_MAX);
@@ -207,8 +208,9 @@ impl Finder {
     /// Keeps the documents whose place in the result is between `from` and the rest.
     fn matching(&self, plan: &Plan, Part { found, rest }: Part, from: &[u8]) -> Part {
         let placed = |found: Found| {
-            let json = found.state.json.as_ref().filter(|_| found.state.exists_at(self.0.now_ms()))?;
-            Some(Found { position: plan.position(&found.id, json.as_str())?, ..found })
+            found.state.exists_at(self.0.now_ms()).then_some(())?;
+            let position = plan.position(Entry { key: &found.id, state: &found.state })?;
+            Some(Found { position, ..found })
         };
         let is_inside =
             |found: &Found| *found.position >= *from && rest.as_ref().is_none_or(|rest| found.position < *rest);
@@ -245,14 +247,14 @@ fn documents(index: &Reader<'_>, rows: Option<Vec<IndexRow>>, limit: usize, byte
 }
 
 impl Found {
-    fn bytes(&self) -> usize {
+    pub(super) fn bytes(&self) -> usize {
         self.position.len() + self.state.json.as_ref().map_or(0, JsonText::len)
     }
 }
 
 impl Part {
     /// The result ends where the first part ends, because nothing is known of that one beyond it.
-    fn merge(parts: Vec<Self>) -> Self {
+    pub(super) fn merge(parts: Vec<Self>) -> Self {
         let rest = parts.iter().filter_map(|part| part.rest.clone()).min();
         let all = parts.into_iter().flat_map(|part| part.found);
         let mut found: Vec<Found> =
@@ -269,7 +271,7 @@ impl Part {
     }
 
     /// Leaves out the documents beyond the limits, but never the first one. Returns `true` if there were any.
-    fn cut(&mut self, limit: usize, bytes_max: usize) -> bool {
+    pub(super) fn cut(&mut self, limit: usize, bytes_max: usize) -> bool {
         let mut bytes = 0;
         let fitting = self.found.iter().take(limit).take_while(|found| {
             bytes += found.bytes();

@@ -3,14 +3,13 @@
 //! An *entry* is one value of each field; arrays give a document several. A key is a [`Section`] and an entry. The store
 //! reads only forwards, so each entry has a key for each direction.
 
-use super::value::Value;
+use super::{
+    field::{Entry, OwnField},
+    value::Value,
+};
 
 /// Maximum number of fields of an index.
 pub const FIELDS_MAX: usize = 4;
-/// Maximum length of the name of a field, in bytes.
-const NAME_BYTES_MAX: usize = 128;
-/// Maximum number of names between the dots of a field.
-const DEPTH_MAX: usize = 8;
 /// Maximum number of entries of one document. One with more has a single key, in [`Section::Oversized`].
 pub const ENTRIES_MAX: usize = 256;
 
@@ -22,6 +21,8 @@ pub enum Section {
     Descending,
     /// The documents with too many entries. Each query examines all of them.
     Oversized,
+    /// See [`usage_key`].
+    Usage,
 }
 
 /// The text that names an index in the runtime.
@@ -29,22 +30,21 @@ pub fn definition(fields: &[String]) -> String {
     fields.join(",")
 }
 
-/// Checks the name of a field, and returns the rule that it breaks.
-pub fn check_field(field: &str) -> Result<(), String> {
-    if field.len() > NAME_BYTES_MAX || field.split('.').any(str::is_empty) || field.split('.').count() > DEPTH_MAX {
-        return Err(format!(
-            "a field has at most {NAME_BYTES_MAX} bytes: 1 to {DEPTH_MAX} names with dots between them"
-        ));
-    }
-    if field.starts_with('-') || field.contains(',') || field.contains(char::is_control) {
-        return Err("a field has no `-` at its beginning, no comma and no control character".to_owned());
-    }
-    Ok(())
+/// The keys of a document in the index with this [`definition`].
+pub fn keys(definition: &str, entry: Entry<'_>) -> Vec<Vec<u8>> {
+    let mut keys = value_keys(definition, entry);
+    let own_fields = definition.split(',').filter_map(OwnField::of_either);
+    keys.extend(own_fields.map(|own| usage_key(own, entry.document_has(own))));
+    keys
 }
 
-/// The keys of a document in the index with this [`definition`].
-pub fn keys(definition: &str, document: &str) -> Vec<Vec<u8>> {
-    let fields: Vec<Vec<Value>> = definition.split(',').map(|field| Value::all_at(document, field)).collect();
+/// The key of the documents that have, or that lack, a field with the name of `own`.
+pub fn usage_key(own: OwnField, has_field: bool) -> Vec<u8> {
+    vec![Section::Usage as u8, own as u8, u8::from(has_field)]
+}
+
+fn value_keys(definition: &str, entry: Entry<'_>) -> Vec<Vec<u8>> {
+    let fields: Vec<Vec<Value>> = definition.split(',').map(|field| entry.values(field)).collect();
     if fields.iter().map(Vec::len).fold(1, usize::saturating_mul) > ENTRIES_MAX {
         return vec![vec![Section::Oversized as u8]];
     }

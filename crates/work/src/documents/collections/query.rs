@@ -1,11 +1,12 @@
 //! A query, the indexes that fit it, and its range in one of them.
 
 use super::{
+    field::{Entry, Scalar, shown},
     index::Section,
+    place::Place,
     texts::TextRange,
-    value::{Kind, Value},
+    value::{Kind, Precision, Value},
 };
-use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -14,10 +15,6 @@ use std::{
 
 /// It sorts after every byte that can follow a value in a position: a kind, or a character of an id.
 const END: u8 = 0xff;
-/// Separates the parts of a cursor. No id contains it.
-pub const CURSOR_MARK: char = '/';
-/// Length of the check in a cursor, in characters.
-const CHECK_CHARS: usize = 12;
 /// Maximum number of values of one field.
 pub const VALUES_MAX: usize = 100;
 /// Maximum number of combinations of the values of all fields. Each one is a range of the index.
@@ -31,7 +28,7 @@ pub struct Query {
     /// The field that sorts the result. It is not in `equal`.
     pub order: Option<String>,
     pub descending: bool,
-    /// Limits the last field of the index.
+    /// Limits the field of `order`.
     pub last: Option<Condition>,
 }
 
@@ -58,6 +55,7 @@ pub struct Bounds {
 /// always has the first one.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Plan {
+    /// The stored names of the index's fields.
     pub fields: Vec<String>,
     /// The values of each leading field.
     pub equal: Vec<Vec<Value>>,
@@ -76,18 +74,17 @@ impl Query {
         plans
     }
 
-    /// The fields of an index that would fit. One is missing if there are bounds without an order.
+    /// The fields of an index that would fit.
     pub fn wanted_index(&self) -> Vec<String> {
         self.equal.keys().chain(&self.order).cloned().collect()
     }
 
     fn plan(&self, fields: &[String]) -> Option<Plan> {
         let (leading, rest) = fields.split_at_checked(self.equal.len())?;
-        let equal = leading.iter().map(|field| self.equal.get(field).cloned()).collect::<Option<Vec<_>>>()?;
-        let fits = match (&self.order, &self.last) {
-            (Some(order), _) => rest == std::slice::from_ref(order),
-            (None, Some(_)) => rest.len() == 1,
-            (None, None) => true,
+        let equal = leading.iter().map(|field| self.equal.get(shown(field)).cloned()).collect::<Option<Vec<_>>>()?;
+        let fits = match &self.order {
+            Some(order) => matches!(rest, [last] if shown(last) == order),
+            None => self.last.is_none(),
         };
         fits.then(|| {
             let texts = if let Some(Condition::Texts(texts)) = &self.last { Some(texts.clone()) } else { None };
@@ -149,45 +146,42 @@ impl Plan {
         self.equal.len() == self.fields.len()
     }
 
-    /// The place of a document in the result: its first position in the ranges. `None` if it does not match.
-    pub fn position(&self, id: &str, document: &str) -> Option<Vec<u8>> {
+    /// The position of a document in the index: its first one in the ranges. `None` if it does not match.
+    pub fn position(&self, entry: Entry<'_>) -> Option<Vec<u8>> {
         let mut leading = self.fields.iter().zip(&self.equal);
         let has_one = |(field, wanted): (&String, &Vec<Value>)| {
-            Value::all_at(document, field).iter().any(|value| wanted.binary_search(value).is_ok())
+            entry.values(field).iter().any(|value| wanted.binary_search(value).is_ok())
         };
         leading.all(has_one).then_some(())?;
-        self.position_if_equal(id, document)
+        self.place(entry).map(|place| place.key)
     }
 
-    /// Like [`Plan::position`], as if the leading fields had the values of the query.
-    pub fn position_if_equal(&self, id: &str, document: &str) -> Option<Vec<u8>> {
-        let mut position = self.prefix();
+    /// The place of a document in the result, as if the leading fields had the values of the query.
+    pub fn place(&self, entry: Entry<'_>) -> Option<Place> {
+        let mut place = Place { key: self.prefix(), whole: self.prefix() };
         for field in self.fields.iter().skip(self.equal.len()) {
-            let values = match &self.texts {
-                Some(texts) => texts.values_at(document, field),
-                None => Value::all_at(document, field),
-            };
-            let values = values.into_iter().map(|value| value.bytes(self.descending));
-            position.extend(values.filter(|bytes| self.ranges.iter().any(|range| range.contains(bytes))).min()?);
+            let (keys, wholes): (Vec<_>, Vec<_>) = self.suffixes(entry, field).into_iter().unzip();
+            place.key.extend(keys.into_iter().min()?);
+            place.whole.extend(wholes.into_iter().min()?);
         }
-        position.extend_from_slice(id.as_bytes());
-        Some(position)
+        place.key.extend_from_slice(entry.key.as_bytes());
+        place.whole.extend_from_slice(entry.key.as_bytes());
+        Some(place)
     }
 
-    /// A position of this plan as text for a client.
-    pub fn cursor(&self, position: &[u8]) -> String {
-        let mut hasher = blake3::Hasher::new();
-        hasher.update(self.fields.join(",").as_bytes()).update(position);
-        let check = hasher.finalize().to_hex();
-        let rest = URL_SAFE_NO_PAD.encode(position.get(self.prefix().len()..).unwrap_or_default());
-        format!("{}{CURSOR_MARK}{rest}", &check.as_str()[..CHECK_CHARS])
-    }
-
-    /// The position in a cursor; `None` if it is damaged, or of another index, direction or values.
-    pub fn position_in(&self, cursor: &str) -> Option<Vec<u8>> {
-        let (_, rest) = cursor.split_once(CURSOR_MARK)?;
-        let position = [self.prefix(), URL_SAFE_NO_PAD.decode(rest).ok()?].concat();
-        (self.cursor(&position) == cursor).then_some(position)
+    /// The values of a field that are in the ranges, each as the index has it and as a whole.
+    fn suffixes(&self, entry: Entry<'_>, field: &str) -> Vec<(Vec<u8>, Vec<u8>)> {
+        let mut scalars = entry.scalars(field);
+        if let Some(texts) = &self.texts {
+            scalars.retain(|scalar| texts.contains(scalar));
+        }
+        let encoded = |scalar: &Scalar<'_>| scalar.value(Precision::Key).zip(scalar.value(Precision::Whole));
+        let mut values: Vec<_> = scalars.iter().filter_map(encoded).collect();
+        if values.is_empty() && self.texts.is_none() {
+            values.push((Value::missing(), Value::missing()));
+        }
+        let suffixes = values.iter().map(|(key, whole)| (key.bytes(self.descending), whole.bytes(self.descending)));
+        suffixes.filter(|(key, _)| self.ranges.iter().any(|range| range.contains(key))).collect()
     }
 
     /// The prefix of the positions in the result.

@@ -4,10 +4,10 @@
 //! a time. So a query reads all rows that may be in the range, and the document decides.
 
 use super::{
+    field::Scalar,
     query::Bounds,
-    value::{EPOCH, Kind, SORTED_BYTES_MAX, Value, json_at},
+    value::{EPOCH, Kind, SORTED_BYTES_MAX, Value},
 };
-use crate::json::Unescaped;
 use jiff::SignedDuration;
 use serde::{Deserialize, Serialize};
 use std::ops::{Bound, Range, RangeBounds};
@@ -45,12 +45,10 @@ impl TextRange {
         long(&self.low).is_none() && long(&self.high).is_none()
     }
 
-    /// The values of a document's field that are in this range.
-    pub fn values_at(&self, document: &str, field: &str) -> Vec<Value> {
-        let contains =
-            |text: Unescaped| RangeBounds::<Vec<u8>>::contains(&(self.low.as_ref(), self.high.as_ref()), &text.0);
-        let is_inside = |json: &&str| json.starts_with('"') && serde_json::from_str(json).is_ok_and(contains);
-        json_at(document, field).into_iter().filter(is_inside).filter_map(Value::of_json).collect()
+    /// True if the value is a text in this range.
+    pub fn contains(&self, scalar: &Scalar<'_>) -> bool {
+        let range = (self.low.as_ref(), self.high.as_ref());
+        scalar.text().is_some_and(|text| RangeBounds::<Vec<u8>>::contains(&range, &text))
     }
 
     /// A time begins with its local date, and its offset is less than a day.

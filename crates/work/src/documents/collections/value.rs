@@ -29,6 +29,14 @@ pub enum Kind {
     Missing,
 }
 
+/// The part of a long text or number that its encoding keeps. Both encodings of any other value are equal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Precision {
+    /// Its first [`SORTED_BYTES_MAX`] bytes and a hash, as in an index.
+    Key,
+    Whole,
+}
+
 /// An encoded value.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, Deserialize)]
 pub struct Value(Vec<u8>);
@@ -38,26 +46,28 @@ impl Value {
     pub fn of_parameter(text: &str) -> Option<Self> {
         match serde_json::from_str::<&RawValue>(text) {
             Ok(json) => Self::of_json(json.get()),
-            Err(_) => Some(Self::of_text(text.as_bytes())),
+            Err(_) => Some(Self::of_text(text.as_bytes(), Precision::Key)),
         }
     }
 
-    /// The different values of a field, sorted; at least one. Dots name nested fields. Each element of an array counts.
-    pub fn all_at(document: &str, field: &str) -> Vec<Self> {
-        let mut values: Vec<Self> = json_at(document, field).into_iter().filter_map(Self::of_json).collect();
-        values.sort_unstable();
-        values.dedup();
-        if values.is_empty() { vec![Self::new(Kind::Missing, &[])] } else { values }
+    /// The value of a field that has no other one.
+    pub fn missing() -> Self {
+        Self::new(Kind::Missing, &[])
     }
 
     /// The text with these bytes, also if it has the format of a time.
     pub fn text(text: &[u8]) -> Self {
-        Self::new(Kind::Text, &terminated(text))
+        Self::encode_text(text, Precision::Key)
+    }
+
+    /// Like [`Value::text`], with any precision.
+    pub fn encode_text(text: &[u8], precision: Precision) -> Self {
+        Self::new(Kind::Text, &terminated(text, precision))
     }
 
     /// A bound above all texts that an index sorts by the same first bytes as this long one.
     pub fn above_long_text(text: &[u8]) -> Self {
-        let mut bytes = terminated(&text[..SORTED_BYTES_MAX]);
+        let mut bytes = terminated(&text[..SORTED_BYTES_MAX], Precision::Key);
         bytes[SORTED_BYTES_MAX] = LONG_MARK + 1;
         Self::new(Kind::Text, &bytes)
     }
@@ -86,17 +96,22 @@ impl Value {
 
     /// `None` for an object or an array.
     pub fn of_json(json: &str) -> Option<Self> {
+        Self::encode_json(json, Precision::Key)
+    }
+
+    /// Like [`Value::of_json`], with any precision.
+    pub fn encode_json(json: &str, precision: Precision) -> Option<Self> {
         match json.as_bytes().first()? {
             b'{' | b'[' => None,
-            b'"' => serde_json::from_str::<Unescaped>(json).ok().map(|text| Self::of_text(&text.0)),
+            b'"' => serde_json::from_str::<Unescaped>(json).ok().map(|text| Self::of_text(&text.0, precision)),
             b'n' => Some(Self::new(Kind::Null, &[])),
             first @ (b'f' | b't') => Some(Self::new(Kind::Boolean, &[*first])),
-            _ => Some(Self::new(Kind::Number, &number(json))),
+            _ => Some(Self::new(Kind::Number, &number(json, precision))),
         }
     }
 
-    fn of_text(text: &[u8]) -> Self {
-        std::str::from_utf8(text).ok().and_then(time_ns).map_or_else(|| Self::text(text), Self::time)
+    fn of_text(text: &[u8], precision: Precision) -> Self {
+        std::str::from_utf8(text).ok().and_then(time_ns).map_or_else(|| Self::encode_text(text, precision), Self::time)
     }
 }
 
@@ -109,7 +124,8 @@ pub fn json_at<'a>(document: &'a str, field: &str) -> Vec<&'a str> {
     found
 }
 
-fn member<'a>(json: &'a str, name: &str) -> Option<&'a str> {
+/// The JSON of a member of an object.
+pub fn member<'a>(json: &'a str, name: &str) -> Option<&'a str> {
     let members: BTreeMap<Unescaped, &'a RawValue> = serde_json::from_str(json).ok()?;
     members.into_iter().find(|(found, _)| found.0 == name.as_bytes()).map(|(_, value)| value.get())
 }
@@ -123,7 +139,7 @@ fn elements(json: &str) -> Vec<&str> {
 }
 
 /// Encodes a JSON number without rounding: its sign, the position of its decimal point, and its significant digits.
-fn number(json: &str) -> Vec<u8> {
+fn number(json: &str, precision: Precision) -> Vec<u8> {
     const NEGATIVE: u8 = 0;
     const ZERO: u8 = 1;
     const POSITIVE: u8 = 2;
@@ -140,7 +156,7 @@ fn number(json: &str) -> Vec<u8> {
     let point = exponent.saturating_add(length(digits) - length(fraction));
     let mut bytes = vec![POSITIVE];
     bytes.extend((point ^ i32::MIN).to_be_bytes());
-    bytes.extend(terminated(digits.trim_end_matches('0').as_bytes()));
+    bytes.extend(terminated(digits.trim_end_matches('0').as_bytes(), precision));
     if json.starts_with('-') {
         bytes[0] = NEGATIVE;
         invert(&mut bytes[1..]);
@@ -177,9 +193,10 @@ fn time_ns(text: &str) -> Option<i128> {
 }
 
 /// Encodes text so that its end sorts before every character. No byte of UTF-8 is above 0xf4.
-fn terminated(text: &[u8]) -> Vec<u8> {
-    let mut bytes: Vec<u8> = text.iter().take(SORTED_BYTES_MAX).map(|byte| byte.saturating_add(2)).collect();
-    if text.len() > SORTED_BYTES_MAX {
+fn terminated(text: &[u8], precision: Precision) -> Vec<u8> {
+    let kept = if precision == Precision::Key { SORTED_BYTES_MAX } else { text.len() };
+    let mut bytes: Vec<u8> = text.iter().take(kept).map(|byte| byte.saturating_add(2)).collect();
+    if text.len() > kept {
         bytes.push(LONG_MARK);
         bytes.extend_from_slice(&blake3::hash(text).as_bytes()[..HASH_BYTES]);
     } else {
@@ -235,14 +252,11 @@ mod tests {
     }
 
     #[test]
-    fn fields_are_found_in_objects_and_in_arrays() {
-        let document =
-            r#"{"\ud800": 0, "a": [{"b": [2, 1, [7]]}, {"b": 2.0}, {"c": 3}, 4], "d": {"e": null}, "f": []}"#;
-        assert_eq!(Value::all_at(document, "a.b"), [value("1"), value("2")]);
-        assert_eq!(Value::all_at(document, "a"), [value("4")]);
-        assert_eq!(Value::all_at(document, "d.e"), [value("null")]);
-        for (document, field) in [(document, "d"), (document, "f"), (document, "d.e.f"), ("7", "a"), ("[]", "a")] {
-            assert_eq!(Value::all_at(document, field), [Value::new(Kind::Missing, &[])], "{field}");
-        }
+    fn whole_values_sort_long_texts_and_numbers() {
+        let long = "1".repeat(SORTED_BYTES_MAX);
+        let sorted =
+            format!(r#"-0.{long}2 -0.{long}1 -0.{long} 0.{long} 0.{long}1 0.{long}2 "{long}" "{long}1" "{long}2""#);
+        let whole = |json: &str| Value::encode_json(json, Precision::Whole).expect("no object and no array");
+        assert!(sorted.split(' ').map(whole).is_sorted_by(|one, other| one < other));
     }
 }

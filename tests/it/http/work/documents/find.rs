@@ -143,7 +143,7 @@ async fn wrong_declarations_and_queries_name_their_fault() {
         (too_many_fields.as_str(), 400, "fields"),
         ("count=true&starting_after=x", 400, "starting_after"),
         ("in.b=[1,2]", 422, ""),
-        ("prefix=a", 422, ""),
+        ("prefix=a", 400, "order"),
         ("eq.b=2&count=true", 422, ""),
         ("eq.a=1&order=b&gt=1&gte=1", 400, "gt"),
         ("eq.a=1&order=b&gt=1&lt=2026-01-01T00:00:00Z", 400, "lt"),
@@ -152,7 +152,7 @@ async fn wrong_declarations_and_queries_name_their_fault() {
         (other_direction.as_str(), 400, "starting_after"),
         ("eq.b=2", 422, ""),
         ("order=a", 422, ""),
-        ("gte=1", 422, ""),
+        ("gte=1", 400, "order"),
     ] {
         let refused = shop.get(&format!("/v1/documents/c?{query}")).problem().await;
         assert_eq!((refused.0, refused.2.as_str()), (status, field), "{query}");

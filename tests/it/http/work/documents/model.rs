@@ -13,8 +13,9 @@ const NUMBER: u8 = 0;
 const TIME: u8 = 1;
 const TEXT: u8 = 2;
 const ABSENT: u8 = 3;
-/// Sorted. `~` stands for 95 bytes, so the last one of those texts is longer than an index sorts.
-const TEXTS: [&str; 11] = ["", "1969", "1969-12-31", "a", "a b", "ab", "b", "~", "~a", "~ab", "é"];
+/// Sorted. `~` stands for 95 bytes, so an index keeps the same beginning of `~a` and of the four texts after it.
+const TEXTS: [&str; 14] =
+    ["", "1969", "1969-12-31", "a", "a b", "ab", "b", "~", "~a", "~a ", "~ab", "~ab~", "~aé", "é"];
 /// Further prefixes and bounds.
 const PARTS: [&str; 7] = ["19", "1969-12-31T23", "1970-01-01", "1970-01-01T00:59:59.00001", "~aa", "~abc", "z"];
 
@@ -50,7 +51,7 @@ type Condition = Box<dyn Fn(&Sorted) -> bool>;
 
 impl Sorted {
     fn random(kind: u8, random: &mut StdRng) -> Self {
-        let rank: i32 = random.random_range(0..11);
+        let rank: i32 = random.random_range(0..TEXTS.len() as i32);
         let json = match (kind, random.random_bool(0.5)) {
             (NUMBER, true) if rank % 2 == 1 => json!((rank - 5) / 2),
             (NUMBER, _) => json!(f64::from(rank - 5) / 2.0),

@@ -36,7 +36,7 @@ impl Entity for Number {
         vec![Row::new("all", "n", 0)]
     }
 
-    fn index_keys(definition: &str, state: &u8) -> Vec<Vec<u8>> {
+    fn index_keys(definition: &str, _: &str, state: &u8) -> Vec<Vec<u8>> {
         let divisor: u8 = definition.parse().expect("a number");
         vec![vec![state % divisor], vec![state % (divisor + 1)]]
     }
@@ -104,7 +104,7 @@ impl Bench {
             let scope = &self.state.indexes.0[&scope_key("number", "n")];
             let index = scope.indexes.iter().find(|index| index.definition == divisor.to_string()).expect("declared");
             for (id, number) in &self.numbers {
-                let keys = Number::index_keys(&index.definition, number).into_iter();
+                let keys = Number::index_keys(&index.definition, id, number).into_iter();
                 expected.extend(keys.map(|key| [scope.prefix(index), key, id.clone().into_bytes()].concat()));
             }
         }

@@ -46,7 +46,7 @@ impl Entity for Note {
         vec![quorate_entity::Row::new("all", "n", 0), quorate_entity::Row::new("by", state[..1].to_owned(), 0)]
     }
 
-    fn index_keys(_: &str, state: &String) -> Vec<Vec<u8>> {
+    fn index_keys(_: &str, _: &str, state: &String) -> Vec<Vec<u8>> {
         vec![state.as_bytes()[..1].to_vec()]
     }
 }
