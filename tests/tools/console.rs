@@ -91,7 +91,7 @@ async fn staff_run_a_shop_from_the_console() {
     browser.press("Stock").await;
     browser.wait("document.querySelector('[data-key=mug] .number')?.textContent === '6'").await;
     browser.press("Correct mug").await;
-    browser.fill("Units on hand, as counted", "5").await;
+    browser.fill("Units on the shelf", "5").await;
     browser.fill("Reason", "broken").await;
     browser.press("Correct").await;
     browser.wait("document.querySelector('dialog') === null").await;

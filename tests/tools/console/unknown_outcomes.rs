@@ -85,7 +85,7 @@ async fn later_change_does_not_get_the_key_of_an_abandoned_one() {
     open(&mut browser, "stock").await;
     for counted in ["99", "98"] {
         browser.press("Correct mug").await;
-        browser.fill("Units on hand, as counted", counted).await;
+        browser.fill("Units on the shelf", counted).await;
         browser.fill("Reason", "broken").await;
         lose_answer(&mut browser, "Correct").await;
         give_up(&mut browser).await;
