@@ -83,7 +83,7 @@ async fn open(cluster: &Cluster, page: &str) -> Browser {
     let url = format!("http://{}/console#/{page}", listener.local_addr().expect("an address"));
     let options = quorate::http::Options::default();
     let router = cluster.node_router(&options);
-    tokio::spawn(async move { quorate::http::serve(listener, router, &options, std::future::pending()).await });
+    tokio::spawn(async move { quorate_http::serve(listener, router, &options, std::future::pending()).await });
     Browser::open(&url).await
 }
 
