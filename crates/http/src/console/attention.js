@@ -1,8 +1,8 @@
 // Everything that makes no progress without a person. Its page comes first in the navigation, with the number of cases.
 
-/* global addPage, ask, call, card, changeButton, count, draw, frame, h, link, nodes, notify, of, patch, sentences */
-/* global moreCases, quickButton, readList, refresh, sendChange, table, time, words */
-/* exported addConcern, attention, CERTIFICATES, countCases, isDown, isUp, LIST_MAX, oldest, openLink, quoted, retry, retryButton */
+/* global addPage, ask, call, card, changeButton, count, draw, frame, h, link, nodes, of, patch, sentences */
+/* global moreCases, quickButton, readList, table, time, words */
+/* exported addConcern, attention, CERTIFICATES, countCases, isDown, isUp, LIST_MAX, oldest, openLink, quoted, retryButton */
 
 const LIST_MAX = 100;
 const COUNT_MS = 15_000;
@@ -176,9 +176,3 @@ function letterActions({ id, entity }) {
 
 /** The button that tries the dead letter `id` again. */
 const retryButton = (id, done, options) => quickButton("Try again", { route: "POST /admin/v1/dead-letters/{id}/retry", id }, done, options);
-
-// TRANSITION
-async function retry(letter, done) {
-  await sendChange("POST /admin/v1/dead-letters/{id}/retry", { id: letter }, letter).then(() => notify(done), (error) => notify(error.message));
-  await refresh();
-}

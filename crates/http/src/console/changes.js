@@ -1,7 +1,7 @@
 // Changes. Each has one idempotency key, which it keeps until its outcome is certain. No later change gets that key.
 
 /* global ask, button, call, h, may, notify, of, refresh, Refused, sentences, takeConfirmedDialog */
-/* exported change, changeButton, newKey, quickButton */
+/* exported changeButton, newKey, quickButton */
 
 /** With these statuses, a node judges the request itself. It would have replayed an attempt that had taken effect. */
 const VERDICT_STATUSES = [400, 404, 409, 410, 412, 413, 415, 422];
@@ -31,9 +31,6 @@ function quickButton(name, target, done, options) {
     await refresh();
   }, options);
 }
-
-// TRANSITION: goes away when all pages use `changeButton`.
-const change = (route, request) => sendChange(route, request, of("title").textContent);
 
 /**
  * Sends a change, with the options of `call`. While the outcome is unknown, the dialog that the user has confirmed stays

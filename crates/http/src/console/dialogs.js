@@ -36,7 +36,8 @@ function takeConfirmedDialog() {
 function ask(options) {
   const dialog = new Dialog(options);
   // A button may load something before it asks, and the user may have left the page by then.
-  if (!wasPressedElsewhere()) dialog.open();
+  if (wasPressedElsewhere()) options.onClose?.();
+  else dialog.open();
   return dialog;
 }
 

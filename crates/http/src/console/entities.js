@@ -103,17 +103,22 @@ function showEntityEvents(key, { data, has_more }, version, query) {
   ];
 }
 
-/** The command holds only for the state that the page shows, if it shows one. */
+/** The command holds only for the state that the user has seen, unless the user waives that for a busy entity. */
 function commandButton(type, id, shown) {
-  const read = () => call("GET /admin/v1/entities/{type}/{id}", { id: [type, id] });
+  let isUnconditional = false;
+  const read = () => call("GET /admin/v1/entities/{type}/{id}", { id: [type, id], isExact: true });
   return changeButton("Send a command", { route: "POST /admin/v1/entities/{type}/{id}/commands", id: [type, id] }, (change) => ask({
     title: `Send a command to ${type}/${id}?`, confirm: "Send", isDanger: true, isWide: true,
-    ...(shown && { seen: shown, read }),
+    ...(shown && { seen: shown, read, versionOf: (seen) => (isUnconditional ? null : seen.version) }),
     content: [
       field("Command as JSON", "command", { required: true, class: "code", spellcheck: "false" }, "It has the form that its Rust type has in serde."),
       h("p", {}, "The entity decides the command like any other. The checks of the app’s own routes do not run."),
+      shown && h("label", { class: "check" }, h("input", { type: "checkbox", name: "unconditional" }), h("span", {}, "Also send it if the entity has changed")),
     ],
+    preview: (_, seen) => seen && h("details", {}, h("summary", {}, `The state at version ${seen.version}`),
+      h("pre", { class: "text", tabindex: 0 }, JSON.stringify(seen.state, null, 2))),
     act: async (form) => {
+      isUnconditional = form.has("unconditional");
       // The text is sent unchanged, because JavaScript would round a large number.
       const { reply } = await change({ body: new Blob([form.get("command")], { type: "application/json" }), isExact: true });
       notify(reply === null ? "The command was accepted." : `The command was accepted. The reply is ${JSON.stringify(reply).slice(0, 200)}`);
