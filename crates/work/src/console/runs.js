@@ -8,8 +8,9 @@
 
 /** Maximum number of characters of an error in a list. The page of its run shows all of it. */
 const ERROR_LINE_MAX = 400;
-/** Time for which the console waits for a reply. It is shorter than the timeout of a request. */
-const REPLY_WAIT_SECONDS = 5;
+/** The console asks for a reply at this interval, and at most this often. */
+const REPLY_EVERY_MS = 500;
+const REPLY_READS_MAX = 120;
 const RUN_TONES = { running: "accent", succeeded: "good", failed: "bad", blocked: "bad" };
 
 /** The page of each type of run, and the statuses that it lists. */
@@ -57,17 +58,27 @@ function parseJson(label, text, whenEmpty) {
   }
 }
 
-/** Says what becomes of a message or a question. `id` is the kind, the key and the number. */
+/** Says what becomes of a message or a question, while the user stays on the page. `id` is the kind, the key and the number. */
 async function tellReply(noun, route, id) {
   const name = `${noun} ${id[2]} to ${id[1]}`;
   notify(`${name} is stored, and has no reply yet.`);
   try {
-    const { result } = await callExactly(route, { id, headers: { prefer: `wait=${REPLY_WAIT_SECONDS}` } });
+    const result = await awaitReply(route, id);
     if (result !== undefined) notify(`${name} has the reply ${JSON.stringify(result).slice(0, ERROR_LINE_MAX)}`);
   } catch (error) {
     if (error.code === "actor-rejected") notify(`${name} was rejected: ${runErrorLine(error.problem.error)}`);
     else notify(sentences(`${name} is stored.`, error.message));
   }
+}
+
+async function awaitReply(route, id) {
+  const address = location.hash;
+  for (let reads = 0; reads < REPLY_READS_MAX && location.hash === address; reads += 1) {
+    const { result } = await callExactly(route, { id });
+    if (result !== undefined) return result;
+    await new Promise((resolve) => setTimeout(resolve, REPLY_EVERY_MS));
+  }
+  return undefined;
 }
 
 // ---- lists
