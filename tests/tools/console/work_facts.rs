@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 const LISTED: &str = "[...document.querySelectorAll('main tbody tr')].map((row) => row.dataset.key).join()";
 
 /// Lets the next task of a queue fail for good, and returns its id.
-pub(super) async fn fail_next(node: &Node, queue: &str, worker: &str) -> String {
+async fn fail_next(node: &Node, queue: &str, worker: &str) -> String {
     let leased = post(node, &format!("/v1/queues/{queue}/lease"), json!({"worker": worker, "wait": "20s"})).await;
     let task = &leased["tasks"][0];
     let id = task["id"].as_str().expect("an id");
@@ -22,7 +22,7 @@ pub(super) async fn fail_next(node: &Node, queue: &str, worker: &str) -> String 
     id.to_owned()
 }
 
-pub(super) async fn enqueue(node: &Node, queue: &str, payload: Value) -> String {
+async fn enqueue(node: &Node, queue: &str, payload: Value) -> String {
     let task = post(node, "/v1/tasks", json!({"queue": queue, "payload": payload})).await;
     task["id"].as_str().expect("an id").to_owned()
 }

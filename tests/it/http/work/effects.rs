@@ -87,6 +87,8 @@ async fn a_task_without_a_handler_is_done_outside_and_its_result_reaches_the_ent
     album.ask(Command::Add("cat".into())).await.expect("a healthy cluster takes it");
     let leased = lease(&shop, 0, "thumbs", json!({"wait": "20s", "lease": "5m"})).await;
     assert_eq!(leased[0]["payload"], json!({"name": "cat", "bytes": 0}), "as JSON");
+    let task = shop.get(&format!("/v1/tasks/{}", leased[0]["id"].as_str().expect("an id"))).await_answer().await;
+    assert_eq!(task.is(200).text("job_of"), "album/a");
     let gone = owner(&shop, "album", "a").await;
     let node = (gone + 1) % 3;
     network.isolate(&format!("node-{}", gone + 1));

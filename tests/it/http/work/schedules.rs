@@ -30,6 +30,9 @@ async fn a_schedule_is_stored_triggered_paused_and_deleted() {
     put(0, &json!({"at": "2999-01-01T00:00:00Z", "task": {"queue": "reports", "payload": 1}})).await.is(200);
     let list = shop.get("/v1/schedules").await_answer().await.is(200).body;
     assert_eq!((&list["data"][0]["name"], &list["has_more"]), (&json!("nightly"), &json!(false)));
+    for (queue, data) in [("reports", list["data"].clone()), ("mail", json!([]))] {
+        assert_eq!(shop.get(&format!("/v1/schedules?queue={queue}")).await_answer().await.is(200).body["data"], data);
+    }
     let old = shop.send("DELETE", "/v1/schedules/nightly").header("if-match", created.header("etag"));
     assert_eq!(old.problem().await.1, "version-mismatch");
     shop.send("DELETE", "/v1/schedules/nightly").await_answer().await.is(200);

@@ -97,6 +97,36 @@ async fn lists_filter_by_kind_status_and_code_version() {
     }
     let kinds = read(&shop, "/v1/runs/kinds").await["data"].clone();
     assert_eq!((each(&kinds, "kind"), &kinds[1]["counts"]["waiting"]), (json!(["cart", "flow", "other"]), &json!(1)));
+    for (query, kinds) in
+        [("type=actor", json!(["cart"])), ("kind=flow", json!(["flow"])), ("type=actor&kind=flow", json!([]))]
+    {
+        assert_eq!(each(&read(&shop, &format!("/v1/runs/kinds?{query}")).await["data"], "kind"), kinds, "{query}");
+    }
+    assert_eq!(each(&read(&shop, "/v1/runs/workers").await["data"], "kind"), json!(["cart", "flow"]));
+    assert_eq!(each(&read(&shop, "/v1/runs/workers?kind=flow").await["data"], "running"), json!([0]));
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn run_is_resumed_cancelled_and_deleted_only_at_the_version_in_if_match() {
+    let (shop, _hand) = start_with_clock().await;
+    begin(&shop).await.commit(json!([]), json!({"block": "wrong code"})).await;
+    call(&shop, json!([1])).await;
+    take(&shop, "cart").await.commit(json!([]), json!({"block": "wrong code"})).await;
+    for (method, run, action, body) in [
+        ("POST", FLOW, "/resume", json!({})),
+        ("POST", FLOW, "/cancel", json!({"force": true})),
+        ("DELETE", FLOW, "", json!({})),
+        ("POST", CART, "/resume", json!({"skip": true})),
+        ("DELETE", CART, "", json!({})),
+    ] {
+        let path = format!("{run}{action}");
+        let version = read(&shop, run).await["version"].as_u64().expect("a version");
+        for (seen, status) in [(version - 1, 412), (version, 200)] {
+            let send = shop.send(method, &path).header("if-match", &format!("\"{seen}\""));
+            send.json(&body).await_answer().await.is(status);
+        }
+    }
     shop.stop().await;
 }
 
