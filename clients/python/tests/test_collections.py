@@ -23,7 +23,7 @@ async def test_first_query_declares_the_indexes_and_pages_follow_cursors(app):
         "b2",
         "b1",
     ]
-    assert ids(await bills.find(status="open", gt=1, lte=Decimal("2.0"))) == ["b2"]
+    assert ids(await bills.find(status="open", order="total", gt=1, lte=Decimal("2.0"))) == ["b2"]
     assert (await bills.find_one({"to.city": "A&B"}))["document"]["status"] == "paid"
     assert await bills.find_one(status="void") is None
     with pytest.raises(InvalidRequestError, match=r'no-index.*\["total"\]'):
@@ -39,6 +39,30 @@ def test_values_keep_their_types(app):
     assert ids(things.find(gte=datetime(2026, 1, 1, 2, tzinfo=timezone(timedelta(hours=2))))) == ["time"]
     with pytest.raises(ValueError, match="time zone"):
         things.find(gte=datetime.fromisoformat("2026-01-01"))
+
+
+def test_bound_is_never_applied_to_a_field_that_was_not_named(app):
+    sales = app.sync.collection("sales", indexes=[["customer"], ["status", "total"]])
+    sales.put("a", {"customer": 2000, "status": "open", "total": 5})
+    for query in (lambda: sales.find(gte=1000), lambda: sales.count(status="open", gte=1000)):
+        with pytest.raises(TypeError, match="must name the field"):
+            query()
+    sales.declare()
+    by_total = app.sync.collection("sales", indexes=[["status", "total"]])
+    assert ids(by_total.find(status="open", lt=1000)) == ["a"]
+    with pytest.raises(InvalidRequestError, match=r'no-index.*\["total"\]'):
+        by_total.find(gte=1000)
+
+
+def test_queries_use_the_id_and_the_times_of_an_entry(app):
+    notes = app.sync.collection("dated", indexes=["id", "created_at", ".id"])
+    notes.put_many({"7": {}, "10": {}})
+    assert ids(notes.find(order="-id")) == ["7", "10"]
+    assert notes.count(order="created_at", gte=datetime(2020, 1, 1, tzinfo=timezone.utc)) == 2
+    notes.put("8", {"id": 1})
+    with pytest.raises(InvalidRequestError, match="ambiguous"):
+        notes.find(id="7")
+    assert ids(notes.find({".id": "7"})) == ["7"]
 
 
 def test_declaration_keeps_the_indexes_of_other_programs_unless_it_drops_them(app):

@@ -134,10 +134,11 @@ class Collection(Resource[M]):
     ) -> Page[DocumentInfo]:
         """The documents whose fields have these values: `find(status=["open", "paid"], order="-total", gte=1000)`.
 
-        `where` takes the fields that cannot be keywords: `find({"address.city": "Oslo"})`. `order` and the bounds apply
-        to the last field of the index. While the index is being built, it waits up to the app's timeout.
+        `where` takes the fields that cannot be keywords: `find({"address.city": "Oslo"})`. `order` names the last field
+        of the index, and the bounds apply to it. `id`, `created_at` and `updated_at` are the entry's own, unless the
+        documents have such a field. While the index is being built, it waits up to the app's timeout.
         """
-        params = _query({**(where or {}), **equal}, order, {"gt": gt, "gte": gte, "lt": lt, "lte": lte})
+        params = self._query({**(where or {}), **equal}, order, {"gt": gt, "gte": gte, "lt": lt, "lte": lte})
         if not params and self._fields is None:
             raise TypeError("a query needs a field, a bound or `order`; `app.documents.list` reads all documents")
         page = {"limit": limit, "starting_after": starting_after, "fields": self._fields}
@@ -162,7 +163,7 @@ class Collection(Resource[M]):
         **equal: Condition,
     ) -> int:
         """The number of documents that `find` would return on all pages. Without arguments, it counts all."""
-        params = _query({**(where or {}), **equal}, order, {"gt": gt, "gte": gte, "lt": lt, "lte": lte})
+        params = self._query({**(where or {}), **equal}, order, {"gt": gt, "gte": gte, "lt": lt, "lte": lte})
         return (await self._read(dict[str, int], {**params, "count": "true"}))["count"]
 
     async def _read(self, answer: type[T], params: Mapping[str, Any]) -> T:
@@ -180,20 +181,33 @@ class Collection(Resource[M]):
                 else:
                     raise
 
+    def _query(
+        self, where: Mapping[str, Condition], order: str | None, bounds: Mapping[str, Bound | None]
+    ) -> dict[str, str]:
+        limits = {name: _bound_text(bound) for name, bound in bounds.items() if bound is not None}
+        params: dict[str, str] = {}
+        for field, condition in where.items():
+            if isinstance(condition, Prefix):
+                order = order or field
+                if order.removeprefix("-") != field:
+                    raise TypeError(
+                        f"a query with a prefix of `{field}` is sorted by that field, and has no other prefix"
+                    )
+                params["prefix"] = condition.text
+            elif isinstance(condition, Sequence | AbstractSet) and not isinstance(condition, str | bytes):
+                params[f"in.{field}"] = f"[{','.join(map(_text, condition))}]"
+            else:
+                params[f"eq.{field}"] = _text(condition)
+        if limits and order is None:
+            order = self._only_open_field(where)
+        return params if order is None else {**params, **limits, "order": order}
 
-def _query(where: Mapping[str, Condition], order: str | None, bounds: Mapping[str, Bound | None]) -> dict[str, str]:
-    params = {name: _bound_text(bound) for name, bound in bounds.items() if bound is not None}
-    for field, condition in where.items():
-        if isinstance(condition, Prefix):
-            order = order or field
-            if order.removeprefix("-") != field:
-                raise TypeError(f"a query with a prefix of `{field}` is sorted by that field, and has no other prefix")
-            params["prefix"] = condition.text
-        elif isinstance(condition, Sequence | AbstractSet) and not isinstance(condition, str | bytes):
-            params[f"in.{field}"] = f"[{','.join(map(_text, condition))}]"
-        else:
-            params[f"eq.{field}"] = _text(condition)
-    return params if order is None else {**params, "order": order}
+    def _only_open_field(self, where: Mapping[str, Condition]) -> str:
+        """The field in which all of `indexes` end, apart from those that end in a field with a value."""
+        fields = {field for index in self.indexes for field in index[-1:] if field not in where}
+        if len(fields) != 1:
+            raise TypeError('`order` must name the field of the bounds, as in `find(order="total", gte=1000)`')
+        return fields.pop()
 
 
 def _text(value: object) -> str:
