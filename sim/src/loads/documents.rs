@@ -14,6 +14,8 @@ use tokio::time::Instant;
 const NOTES: &str = "/v1/documents/notes";
 const COUNTER: &str = "/v1/documents/counters/shared";
 const INDEX: [&str; 2] = ["group", "rank"];
+/// No document has this field. So the ids of the entries sort the index, also if an older release has declared it.
+const ID_INDEX: [&str; 1] = ["id"];
 /// The size of a large document, in words of 16 bytes.
 const LARGE_WORDS: RangeInclusive<u64> = 100..=300;
 /// The same in a few worlds. Only these have enough bytes for an index that is built in several steps.
@@ -60,6 +62,12 @@ impl Documents {
     pub async fn check(&self, client: &Client, since: Instant) {
         let list = client.keep(&format!("{NOTES}?limit=100")).await;
         self.compare(client, "the list", &list, since, |_| true);
+        let by_id = format!("{NOTES}?order=id&limit=100");
+        client.until(&by_id, |found| found != "index-building").await;
+        let found = client.keep(&by_id).await;
+        self.compare(client, "the index of ids", &found, since, |_| true);
+        let is_sorted = items(&found).is_sorted_by_key(|entry| text(&entry["id"]));
+        client.expect(is_sorted, || format!("the index of ids is not sorted: {found}"));
         for group in GROUPS {
             client.until(&query(&[group]), |found| found != "index-building").await;
             let found = client.keep(&query(&[group])).await;
@@ -83,7 +91,7 @@ impl Documents {
 
     pub async fn check_restored(&self, client: &Client, requested: Instant) {
         // The backup may be from a time without the index.
-        declare(client, json!([INDEX])).await;
+        declare(client, json!([INDEX, ID_INDEX])).await;
         self.check(client, requested).await;
     }
 
@@ -241,7 +249,7 @@ impl Documents {
                     }
                 }
             };
-            tokio::join!(declare(client, json!([INDEX])), race);
+            tokio::join!(declare(client, json!([INDEX, ID_INDEX])), race);
             if is_writing {
                 counters::count(BUILT);
             }
