@@ -140,7 +140,8 @@ async fn different_ids_with_the_same_text_are_not_merged() {
     let (binary, wrapped) =
         (r#"{"$binary":{"base64":"c//SZESzTGmQ6OfR38A11A==","subType":"04"}}"#, format!(r#"{{"$uuid":{uuid}}}"#));
     let different = [("7", r#""7""#), (r#""8""#, "8.0"), (r#"{"$oid":"ab"}"#, r#""ab""#), (uuid, binary)];
-    let equal = [("7", r#"{"$numberLong":"7"}"#), ("8.0", "8"), (r#"{"$symbol":"a"}"#, r#""a""#), (&wrapped, binary)];
+    let equal =
+        [("7", r#"{"$numberLong":"7"}"#), ("8.0", "8"), (r#"{"$symbol":"a"}"#, r#""a""#), (wrapped.as_str(), binary)];
     let file = |pairs: [(&str, &str); 4]| {
         pairs.map(|(one, other)| format!("{{\"_id\":{one},\"is\":\"first\"}}\n{{\"_id\":{other}}}\n")).concat()
     };

@@ -1,5 +1,6 @@
 //! The console in a browser, as staff and operators use it.
 
+mod documents;
 mod entities;
 mod orders;
 mod runs;

@@ -58,7 +58,7 @@ async fn with_plans<T, Run: Future<Output = Result<T, Problem>>>(
     run: impl Fn(Vec<Plan>) -> Run,
 ) -> Result<T, Problem> {
     let declared = api.cluster.entity::<Declaration>(collection).state(Consistency::Linearizable).await?;
-    let attempt = || async { run(names::plans(api, collection, query, &declared.state).await?).await };
+    let attempt = || Box::pin(async { run(names::plans(api, collection, query, &declared.state).await?).await });
     let first = attempt().await;
     // A shard may not know the index yet, for example just after a restore. A small one is ready when it is announced.
     if first.as_ref().is_err_and(|problem| problem.code == Code::IndexBuilding)

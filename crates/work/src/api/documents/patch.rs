@@ -122,7 +122,7 @@ pub async fn patch(
     match outcome {
         Some(Outcome::Applied(json)) => {
             if answer.replayed {
-                check_not_deleted(&api, &name, answer.version).await?;
+                Box::pin(check_not_deleted(&api, &name, answer.version)).await?;
             }
             Ok(respond(StatusCode::OK, &json, &answer))
         }

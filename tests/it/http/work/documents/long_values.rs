@@ -39,7 +39,7 @@ async fn cursor_of_a_long_text_is_short_and_outlasts_its_document() {
     let shop = start(1).await;
     declare(&shop, json!([["v"]])).await;
     // A cursor has only the beginning of the longer texts. Without its document, the next page begins too early.
-    for (length, expected) in [(500, &["997", "996"][..]), (20_000, &["999", "997", "996"])] {
+    for (length, expected) in [(500, vec!["997", "996"]), (20_000, vec!["999", "997", "996"])] {
         let values: Vec<String> = (0..4).map(|last| format!(r#""{}{last}""#, "x".repeat(length))).collect();
         let ids = store(&shop, &values).await;
         assert_eq!(found(&shop, "order=v&limit=1").await, ids);
