@@ -1,6 +1,7 @@
 //! The console in a browser, as staff and operators use it.
 
 mod dialogs;
+mod documents;
 mod entities;
 mod frame;
 mod money;
