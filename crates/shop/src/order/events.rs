@@ -70,10 +70,11 @@ impl Events {
         let word = apply::<Order>(&mut self.state, event);
         let word = word.filter(|word| *word != PAID && !(is_cancellation && *word == UPDATED));
         self.read = *sequence;
-        let mut shown = Event::of(self.order.id(), *sequence, *at_ms, &fact_json(&event.fact))?;
+        let mut fact = fact_json(&event.fact);
         if let Fact::DisputeChanged { attention: Some(text) } = &event.fact {
-            shown.data["attention"] = self.state.shown_attention(text).into();
+            fact["dispute_changed"]["attention"] = self.state.shown_attention(text).into();
         }
+        let mut shown = Event::of(self.order.id(), *sequence, *at_ms, &fact)?;
         let kind = type_of::<Order>(word.unwrap_or(&shown.kind));
         shown.step = Some(std::mem::replace(&mut shown.kind, kind));
         Ok(shown)
