@@ -1,10 +1,10 @@
 // Elements, and how a page is brought up to date. Data only ever becomes text: nothing here parses markup.
 
 /* exported badge, button, card, count, duration, empty, facts, figure, h, millis, nodes, patch, problem, svg, table */
-/* exported sentences, time, wasPressedElsewhere, words */
+/* exported isIncompleteDate, sentences, time, wasPressedElsewhere, words */
 
 const SVG = "http://www.w3.org/2000/svg";
-const HANDLERS = ["onclick", "onsubmit", "oninput", "onchange", "onfocus", "onkeydown", "onpointermove", "onpointerleave"];
+const HANDLERS = ["onclick", "onsubmit", "oninput", "onchange", "onfocus", "onkeydown", "onkeyup", "onpointermove", "onpointerleave"];
 
 /** An element. `props` holds attributes and handlers; `null`, `false` and absent children are left out. */
 function h(tag, props = {}, ...children) {
@@ -67,18 +67,23 @@ function update(old, next) {
   for (const { name } of [...old.attributes]) if (name !== "open" && !next.hasAttribute(name)) old.removeAttribute(name);
   for (const { name, value } of next.attributes) {
     if (old.getAttribute(name) === value) continue;
-    if (name === "value" && isBeingTyped(old)) continue;
     old.setAttribute(name, value);
     // An attribute is only the first value of an input.
-    if (name === "value" && "value" in old) old.value = value;
+    if (name === "value" && "value" in old) showValue(old, value);
     if (name === "selected") old.selected = true;
   }
   for (const name of HANDLERS) old[name] = next[name];
   patch(old, [...next.childNodes]);
 }
 
-/** A date has no value while one of its parts is incomplete, and writing a value restarts the part that is being typed. */
-const isBeingTyped = (input) => input === document.activeElement && /date|time/.test(input.type);
+/** Writing a date restarts the part that is being typed. */
+function showValue(input, value) {
+  const isBeingTyped = input === document.activeElement && isIncompleteDate(input);
+  if (input.value !== value && !isBeingTyped) input.value = value;
+}
+
+/** While a date is being typed, it lacks a part, or has a year such as 0020. */
+const isIncompleteDate = ({ type, value, validity }) => /date/.test(type) && (validity.badInput || value.startsWith("0"));
 
 // ---- parts that several pages use
 

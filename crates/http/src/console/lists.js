@@ -1,7 +1,7 @@
 // Parts of the pages that show a list: its filters, and the links to its other pages. A page that shows or checks only
 // a part of a list says so.
 
-/* global call, h, link */
+/* global call, h, isIncompleteDate, link */
 /* exported choice, filters, moreCases, PAGE, pager, partNotice, readList */
 
 const PAGE = 25;
@@ -41,16 +41,18 @@ function choice(label, name, options, chosen) {
     h("select", { name }, options.map(([value, text]) => h("option", { value, selected: value === chosen }, text))));
 }
 
-/** The form above a list. `apply` gets its values after each change. */
+/** The form above a list. `apply` gets its values after each change, but not while a date is incomplete. */
 function filters(apply, ...children) {
   const changed = (event) => {
     event.preventDefault();
-    // A date that is being typed is incomplete, or has a year such as 0020. The list keeps the filter from before.
-    const isIncomplete = ({ type, value, validity }) => /date/.test(type) && (validity.badInput || value.startsWith("0"));
-    if ([...event.currentTarget.elements].some(isIncomplete)) return;
+    if ([...event.currentTarget.elements].some(isIncompleteDate)) return;
     apply(Object.fromEntries(new FormData(event.currentTarget)));
   };
-  return h("form", { class: "filters", role: "search", "data-key": "filters", onsubmit: changed, onchange: changed },
+  // A browser reports no change when the last part of a date is deleted.
+  const onkeyup = (event) => {
+    if (/date/.test(event.target.type) && event.target.value === "" && event.target.defaultValue !== "") changed(event);
+  };
+  return h("form", { class: "filters", role: "search", "data-key": "filters", onsubmit: changed, onchange: changed, onkeyup },
     children, h("button", { class: "unseen", tabindex: -1 }, "Find"));
 }
 
