@@ -160,7 +160,11 @@ async fn cluster_page_is_true_during_an_outage() {
     cluster.node(2).kill9();
     browser.read_in("#beside", "No shard takes writes").await;
     assert_eq!(browser.evaluate("says('takes the writes') || document.querySelector('.owned') !== null").await, false);
+    browser.visit("attention").await;
+    browser.read_in("[data-key=Cluster]", "Shard 0 It takes no writes").await;
+    browser.read_in("[data-key=\"Not checked\"]", "Dead letters").await;
 
+    browser.visit("cluster").await;
     cluster.node(0).kill9();
     browser.read("This node does not answer").await;
     assert_eq!(browser.evaluate("textOf('#beside') + textOf('.map')").await, "");

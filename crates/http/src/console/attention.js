@@ -1,6 +1,6 @@
 // Everything that makes no progress without a person. Its page comes first in the navigation, with the number of cases.
 
-/* global addPage, ask, call, card, changeButton, count, draw, frame, h, link, nodes, of, patch, sentences */
+/* global addPage, ask, attempt, call, card, changeButton, count, draw, frame, h, link, nodes, of, patch, sentences */
 /* global moreCases, quickButton, readList, table, time, words */
 /* exported addConcern, attention, CERTIFICATES, countCases, isDown, isUp, LIST_MAX, oldest, openLink, quoted, retryButton */
 
@@ -32,10 +32,10 @@ const attention = {
   path: "attention", group: "", name: "Needs attention", every_ms: COUNT_MS, isLive: true, badge: () => openCases,
   icon: "M8 2a4 4 0 0 0-4 4v2.6L2.8 11h10.4L12 8.6V6a4 4 0 0 0-4-4ZM6.6 13.2a1.6 1.6 0 0 0 2.8 0",
   load: async () => {
-    const found = await Promise.all(concerns.map((concern) => concern.load().then((value) => ({ value }), (error) => ({ error }))));
-    // One slow list must not hide the cases of the cluster, which tell why it is slow.
-    const { error } = found.find((one) => one.error?.status === 401) ?? (found.every((one) => one.error) && found[0]);
-    if (error) throw error;
+    // Without a quorum, each list would wait for its timeout. Together they would take all of the browser's connections.
+    const cluster = await attempt(clusterCases());
+    const skipped = cluster.value?.some((one) => one.lacksQuorum) && { error: new Error("It cannot be read while a shard takes no writes.") };
+    const found = await Promise.all(concerns.map((concern) => (concern.load === clusterCases ? cluster : skipped || attempt(concern.load()))));
     openCases = found.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
     return found;
   },
@@ -91,7 +91,7 @@ async function clusterCases() {
       why: `It is cut, and ${via} relays the requests. Repair the network.`, since: null, actions: openLink("cluster") })),
     ...members.data.filter((member) => isDown(member, node)).map((member) => (
       { key: member.name, what: `Node ${member.name}`, why: "It does not answer. Start it again, or remove it permanently.", since: null, actions: openLink("cluster") })),
-    ...node.shards_without_quorum.map((lack) => shard(lack, "It takes no writes, because most of its replicas are missing.")),
+    ...node.shards_without_quorum.map((lack) => ({ ...shard(lack, "It takes no writes, because most of its replicas are missing."), lacksQuorum: true })),
     ...node.shards_under_replicated.filter(hasQuorum).map((lack) => shard(lack, "It misses a replica.")),
     ...replicas.data.filter(isWrong).map(replicaCase),
     ...violations.data.map((found) => ({

@@ -36,7 +36,7 @@ addPage({
         ["Up for", duration(node.uptime_ms / 1000)],
         ["Disk", node.disk_full ? "Full: no writes" : "OK", node.disk_full ? "bad" : ""],
         ["Broken invariants", node.violations, node.violations > 0 ? "bad" : ""],
-        ["Shards that miss a replica", node.shards_under_replicated.length, node.shards_under_replicated.length > 0 ? "bad" : ""],
+        ["Under-replicated shards", node.shards_under_replicated.length, node.shards_under_replicated.length > 0 ? "bad" : ""],
         ["Version", node.version],
       ]), h("p", { class: "quiet" }, `The charts show the requests that ${chartedNodes().join(", ") || "this node"} answered.`))),
     h("div", { class: "columns", "data-key": "upkeep" }, showCertificates(node.certificates ?? []), showBackups(node.backups)),
