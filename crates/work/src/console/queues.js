@@ -1,8 +1,8 @@
 // Queues: their counts, workers and settings, and the queues that need a person.
 
-/* global addChart, addConcern, addPage, badge, call, card, count, duration, empty, facts, figure, h, hasRequester */
-/* global link, moreCases, openLink, pager, queueActions, readList, readQueues, showChart, table, waited, words */
-/* global workerTable */
+/* global addChart, addConcern, addPage, attempt, badge, call, card, count, duration, empty, facts, figure, h */
+/* global hasRequester, link, moreCases, openLink, pager, queueActions, readList, readQueues, showChart, table, waited */
+/* global words, workerTable */
 /* exported leftOut, LIMITS, readQueue, readQueueWithFailures */
 
 const QUEUE_PAGE = 100;
@@ -78,12 +78,18 @@ const readQueue = (id) => call("GET /v1/queues/{queue}", { id });
 async function readQueueWithFailures(id, before) {
   const queue = await readQueue(id);
   if (before?.counts.failed === queue.counts.failed) return { ...queue, failures: before.failures };
-  const { data, has_more } = await readList("GET /v1/tasks", { query: { queue: id, status: "failed" } }, { most: FAILURES_READ_MAX });
+  const { data, has_more } = queue.counts.failed === 0 ? { data: [], has_more: false } : await readFailedTasks(id);
   const retried = data.filter((task) => !hasRequester(task));
   const failures = {
     retried: retried.length, left: data.length - retried.length, hasUniqueKeys: retried.some((task) => task.unique_key), isPartial: has_more,
   };
   return { ...queue, failures };
+}
+
+/** A list needs all shards, and the queue only its own. So the page goes on without the list. */
+async function readFailedTasks(queue) {
+  const { value } = await attempt(readList("GET /v1/tasks", { query: { queue, status: "failed" } }, { most: FAILURES_READ_MAX }));
+  return value ?? { data: [], has_more: true };
 }
 
 /** A rate below one also gets the shortest unit of time that has a whole task. */
@@ -100,14 +106,14 @@ const handedBack = ({ handed_back: tasks, handed_back_reason: reason }) =>
   `Workers have handed back ${count(tasks, "task")} that they do not know${reason ? `: ${reason}` : "."}`;
 
 const leftOut = ({ left, isPartial }) =>
-  `${isPartial ? "At least " : ""}${count(left, "failed task")} cannot be retried here, because a workflow, an actor or a job has the outcome.`;
+  `${isPartial ? "At least " : ""}${count(left, "failed task")} cannot be retried here, because a workflow, an actor or a job handles the failure.`;
 
 function showQueue(queue) {
   const { name, workers, lease, retry, retention } = queue;
   return [
     queue.handed_back > 0 && h("p", { class: "notice warn", "data-key": "handed back" }, handedBack(queue)),
     queue.failures.left > 0 && h("p", { class: "notice", "data-key": "failures" }, leftOut(queue.failures), " Open ",
-      h("a", { href: link(["tasks"], { queue: name, status: "failed" }) }, "a failed task"), " to see which."),
+      h("a", { href: link(["tasks"], { queue: name, status: "failed" }) }, "a failed task"), " for the link."),
     card("Tasks", facts(COUNTED.map((status) => [words(status), countLink(queue, status)]))),
     card("Workers", workers.length === 0 ? empty("No worker has asked for tasks lately.") : workerTable(workers)),
     card("Settings", facts([
