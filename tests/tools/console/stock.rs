@@ -1,5 +1,8 @@
 //! The page of stock: filters, counts, imports and exports.
 
+mod changes;
+mod exports;
+
 use super::orders::place;
 use crate::{
     browser::Browser,
@@ -23,7 +26,7 @@ async fn low_stock_is_found_beyond_the_first_page() {
     browser.toggle("Only low stock").await;
     browser.wait("says('tea-100') && !says('tea-099')").await;
 
-    // The search reads all SKUs, so the page does not repeat it by itself.
+    // A search can read many SKUs, so the page does not repeat it by itself.
     cluster.node(0).put("/v1/inventory/water", &json!({"on_hand": 0})).await;
     browser.evaluate("var isRepeated = false; repeat().then(() => { isRepeated = true; }); 1").await;
     browser.wait("isRepeated").await;
@@ -67,7 +70,7 @@ async fn a_count_includes_sold_units_for_any_sku() {
     node.post(&format!("/v1/orders/{order}/fulfillments"), &parcel, &[]).await;
     browser.read_in(LEVELS, "6 0 0 6 3 9").await;
     browser.press("Correct").await;
-    browser.read_in("dialog", "The units on the shelf have changed").await;
+    browser.read_in("dialog", "It has changed meanwhile").await;
     browser.read_in("dialog", "1 unit will be taken away").await;
     browser.press("Correct").await;
     browser.read_in(LEVELS, "5 0 0 5 3 8").await;
@@ -97,9 +100,7 @@ async fn sku_is_removed_unless_an_order_needs_it() {
     browser.press("Remove SKU").await;
     browser.wait("says('mug') && !document.querySelector('[data-key=levels]').innerText.includes('mgu')").await;
     assert_eq!(node.http_get("/v1/inventory/mgu").await.status, 404);
-    browser.press("Remove mug").await;
-    browser.press("Remove SKU").await;
-    browser.read_in("dialog", "2 sold and not shipped").await;
+    browser.wait("named('button', 'Correct mug') && !named('button', 'Remove mug')").await;
     browser.close().await;
 }
 
