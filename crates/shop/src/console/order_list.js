@@ -133,7 +133,7 @@ function askToExportOrders(filter, { find, list, status, from, to }) {
     name: "orders", route: "GET /v1/orders/export", format: "excel",
     content: [
       h("p", {}, sentences(chosen.some(Boolean) ? "The file has all orders that match" : "The file has all orders", ...chosen)),
-      h("p", { class: "quiet" }, `Days and times are in your time zone, ${timeZone}.`),
+      h("p", { class: "quiet" }, `The time at which an order was placed is in your time zone, ${timeZone}.`),
       choice("Rows", "rows", [["orders", "One for each order"], ["lines", lines]], "orders"),
     ],
     queryOf: (form) => ({ ...filter, rows: form.get("rows"), timezone: timeZone }),

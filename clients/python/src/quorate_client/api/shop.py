@@ -105,8 +105,9 @@ class Orders(Resource[M]):
         limit: int = 20,
         starting_after: str | None = None,
     ) -> Page[Order]:
-        """Newest first. `metadata` is a name and its value. `search` is a number, a customer, an e-mail address or a SKU.
+        """Newest first. `metadata` is a name and its value.
 
+        `search` is a whole order number, customer id, e-mail address or SKU.
         `payment_status="due"` lists the unpaid orders, and `to_ship=True` those with units that should leave now.
         """
         params = {
