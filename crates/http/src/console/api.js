@@ -51,7 +51,8 @@ async function call(route, request = {}) {
     throw new Unanswered(`This node does not answer (${error.message}).`);
   });
   if (!response.ok) throw new Refused(response.status, body);
-  return body;
+  // The body of a document has no version.
+  return request.withVersion ? { value: body, version: response.headers.get("etag").replace(/\D/g, "") } : body;
 }
 
 async function exchange(route, request) {
