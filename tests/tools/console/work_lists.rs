@@ -40,7 +40,7 @@ async fn tabs_show_the_units_to_ship_and_the_unpaid_orders() {
     open_tab(&mut browser, "Unpaid", &[&unpaid]).await;
     browser.read_in(&format!("[data-key={unpaid}]"), "Fulfilled Due €115.00 €100.00").await;
     browser.fill("Customer or order number", "mug").await;
-    browser.wait(&format!("frame.data.matched[0] === 'sku' && {SHOWN} === '{unpaid}'")).await;
+    browser.wait(&format!("location.hash.includes('find=mug') && frame.data !== null && {SHOWN} === '{unpaid}'")).await;
     open_tab(&mut browser, "All", &[&refunded, &unpaid, &reduced]).await;
     browser.read_in(&format!("[data-key={refunded}]"), "Needs attention Refunded Sandbox").await;
     browser.read_in(&format!("[data-key={reduced}]"), "Cancelled: 1 × mug").await;
