@@ -153,7 +153,7 @@ pub trait Entity: Sized + Send + Sync + 'static {
     /// The keys of an entity in an index that was declared at run time. Pure, and never changed for a `definition`. No key
     /// begins with another one or with 0xff, and none has more than 1,024 bytes.
     #[doc(hidden)]
-    fn index_keys(_definition: &str, _state: &Self::State) -> Vec<Vec<u8>> {
+    fn index_keys(_definition: &str, _id: &str, _state: &Self::State) -> Vec<Vec<u8>> {
         Vec::new()
     }
 

@@ -141,7 +141,7 @@ pub trait EntityType: Send + Sync + 'static {
     /// See [`Entity::write_rows`].
     fn write_rows(&self, state: &State, buffer: &mut RowBuffer) -> Result<(), codec::Error>;
     /// See [`Entity::index_keys`].
-    fn index_keys(&self, _definition: &str, _state: &State) -> Vec<Vec<u8>> {
+    fn index_keys(&self, _definition: &str, _id: &str, _state: &State) -> Vec<Vec<u8>> {
         Vec::new()
     }
     /// Like `save`, for the part of the state that lists contain.
@@ -380,8 +380,8 @@ impl<E: Entity> EntityType for Typed<E> {
         self.state(state).map(|state| E::write_rows(state, buffer))
     }
 
-    fn index_keys(&self, definition: &str, state: &State) -> Vec<Vec<u8>> {
-        self.state(state).map(|state| E::index_keys(definition, state)).unwrap_or_default()
+    fn index_keys(&self, definition: &str, id: &str, state: &State) -> Vec<Vec<u8>> {
+        self.state(state).map(|state| E::index_keys(definition, id, state)).unwrap_or_default()
     }
 
     fn save_listed(&self, state: &State) -> Result<Versioned, codec::Error> {
