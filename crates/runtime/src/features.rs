@@ -42,6 +42,7 @@ features! {
     EntryFields = 7, "an index on the id or the times of a document's entry";
     SkuRemoval = 7, "the removal of a SKU";
     ShortCounts = 7, "a count of the shelf below the reserved and unshipped units";
+    StockLists = 7, "the lists of low stock and of the fragments of SKUs";
     ActorFailed = 7, "the error that names the failure of a hosted actor";
     TaskLetters = 7, "the separate limit for the dead letters of tasks";
     UnshippedErasure = 7, "an erasure with `unshipped`";

@@ -98,6 +98,7 @@ class Orders(Resource[M]):
         number: str | None = None,
         sku: str | None = None,
         email: str | None = None,
+        search: str | None = None,
         metadata: tuple[str, str] | None = None,
         created_after: datetime | None = None,
         created_before: datetime | None = None,
@@ -106,6 +107,7 @@ class Orders(Resource[M]):
     ) -> Page[Order]:
         """Newest first. `metadata` is a name and its value.
 
+        `search` is a whole order number, customer id, e-mail address or SKU.
         `payment_status="due"` lists the unpaid orders, and `to_ship=True` those with units that should leave now.
         """
         params = {
@@ -116,6 +118,7 @@ class Orders(Resource[M]):
             "number": number,
             "sku": sku,
             "email": email,
+            "search": search,
             "metadata": metadata and "=".join(metadata),
             "created_after": created_after and time_text(created_after),
             "created_before": created_before and time_text(created_before),
