@@ -143,7 +143,7 @@ pub trait EntityType: Send + Sync + 'static {
     /// See [`Entity::rows_of_id`].
     fn rows_of_id(&self, id: &str) -> Vec<Row>;
     /// See [`Entity::index_keys`].
-    fn index_keys(&self, _definition: &str, _state: &State) -> Vec<Vec<u8>> {
+    fn index_keys(&self, _definition: &str, _id: &str, _state: &State) -> Vec<Vec<u8>> {
         Vec::new()
     }
     /// Like `save`, for the part of the state that lists contain.
@@ -386,8 +386,8 @@ impl<E: Entity> EntityType for Typed<E> {
         E::rows_of_id(id)
     }
 
-    fn index_keys(&self, definition: &str, state: &State) -> Vec<Vec<u8>> {
-        self.state(state).map(|state| E::index_keys(definition, state)).unwrap_or_default()
+    fn index_keys(&self, definition: &str, id: &str, state: &State) -> Vec<Vec<u8>> {
+        self.state(state).map(|state| E::index_keys(definition, id, state)).unwrap_or_default()
     }
 
     fn save_listed(&self, state: &State) -> Result<Versioned, codec::Error> {
