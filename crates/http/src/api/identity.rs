@@ -3,11 +3,16 @@
 //! An id derived from an idempotency key names the same entity on every node. So the entity's own record
 //! of keys decides whether a request is a replay, and no lookup table is needed.
 
-use serde_json::Value;
+use serde_json::{Value, value::RawValue};
+use std::collections::BTreeMap;
 
 /// Never change it: ids in stored data are derived with it.
 const ID_DOMAIN: &str = "quorate 2026 entity id from idempotency key";
 const FINGERPRINT_DOMAIN: &str = "quorate 2026 request fingerprint";
+/// Larger JSON is parsed one level at a time, because a [`Value`] can take a hundred times the size of its text.
+const PARSED_BYTES_MAX: usize = 16 << 10;
+/// A [`Value`] cannot be parsed from JSON with this many levels.
+const LEVELS_REFUSED: usize = 128;
 /// Crockford's base 32 in lower case: no i, l, o, u.
 const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 
@@ -35,11 +40,10 @@ pub fn fingerprint(method: &str, path: &str, body: &Value) -> [u8; 16] {
 /// The [`fingerprint`] of a body as it was sent. An empty body counts as `null`. Other bodies that a [`Value`] cannot
 /// hold, such as `1e999`, are the same only if their bytes are.
 pub(crate) fn fingerprint_of_bytes(method: &str, path: &str, body: &[u8]) -> [u8; 16] {
-    match serde_json::from_slice(body) {
-        Ok(value) => fingerprint(method, path, &value),
-        Err(_) if body.is_empty() => fingerprint(method, path, &Value::Null),
-        Err(_) => hash_request(method, path, |hasher| field(hasher.update(b"b"), body)),
-    }
+    let mut is_json = false;
+    let json = if body.is_empty() { b"null" } else { body.trim_ascii_start() };
+    let of_json = hash_request(method, path, |hasher| is_json = canonical_of_text(hasher, json, 1).is_some());
+    if is_json { of_json } else { hash_request(method, path, |hasher| field(hasher.update(b"b"), body)) }
 }
 
 fn hash_request(method: &str, path: &str, hash_body: impl FnOnce(&mut blake3::Hasher)) -> [u8; 16] {
@@ -89,6 +93,44 @@ fn canonical(hasher: &mut blake3::Hasher, value: &Value) {
     }
 }
 
+/// Hashes JSON as [`canonical`] does. `level` counts from 1. `None` if a [`Value`] cannot hold it.
+fn canonical_of_text(hasher: &mut blake3::Hasher, json: &[u8], level: usize) -> Option<()> {
+    match json.first().filter(|_| json.len() > PARSED_BYTES_MAX) {
+        Some(b'[' | b'{') if level == LEVELS_REFUSED => return None,
+        Some(b'[') => {
+            let items: Vec<&RawValue> = serde_json::from_slice(json).ok()?;
+            hasher.update(b"a").update(&(items.len() as u64).to_le_bytes());
+            for item in items {
+                canonical_of_text(hasher, item.get().as_bytes(), level + 1)?;
+            }
+        }
+        Some(b'{') => {
+            let members: BTreeMap<String, &RawValue> = serde_json::from_slice(json).ok()?;
+            hasher.update(b"o").update(&(members.len() as u64).to_le_bytes());
+            for (name, value) in members {
+                field(hasher, name.as_bytes());
+                canonical_of_text(hasher, value.get().as_bytes(), level + 1)?;
+            }
+        }
+        _ => {
+            let value = serde_json::from_slice(json).ok()?;
+            if level > 1 && level + levels(&value) > LEVELS_REFUSED {
+                return None;
+            }
+            canonical(hasher, &value);
+        }
+    }
+    Some(())
+}
+
+fn levels(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => 1 + items.iter().map(levels).max().unwrap_or(0),
+        Value::Object(members) => 1 + members.values().map(levels).max().unwrap_or(0),
+        _ => 0,
+    }
+}
+
 fn encode(prefix: &str, mut number: u128) -> String {
     let mut digits = [0; 26];
     for digit in digits.iter_mut().rev() {
@@ -127,6 +169,24 @@ mod tests {
         let (one, other) = (random_id("res_"), random_id("res_"));
         assert_ne!(one, other);
         assert_eq!(one.len(), derived_id("res_", "/v1/reservations", "k").len());
+    }
+
+    #[test]
+    fn large_body_has_the_fingerprint_of_its_whole_value() {
+        let many = r#"{"b": [1.50, "\u00e4"], "a": 1, "a": null},"#.repeat(1000);
+        let nested = |levels: usize, inner: &str| format!("{}{inner}{}", "[".repeat(levels), "]".repeat(levels));
+        let mut bodies = vec![format!(r#" {{"z": 1, "list": [{many} 7], "z": 2}} "#), format!("[{many} 1e999]")];
+        for levels in 123..=129 {
+            bodies.push(nested(levels, &format!("{many} 7")));
+            bodies.push(nested(levels, &format!("{:?}", "x".repeat(20_000))));
+        }
+        for body in bodies {
+            let expected = match serde_json::from_str(&body) {
+                Ok(value) => fingerprint("PUT", "/", &value),
+                Err(_) => hash_request("PUT", "/", |hasher| field(hasher.update(b"b"), body.as_bytes())),
+            };
+            assert_eq!(fingerprint_of_bytes("PUT", "/", body.as_bytes()), expected, "{} bytes", body.len());
+        }
     }
 
     #[test]

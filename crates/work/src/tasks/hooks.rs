@@ -4,12 +4,16 @@
 //! letters. The log entry that ends the task has the tells that create them. A hook gets only the id of the ended task:
 //! it holds no copy that an erasure would miss.
 
-use super::{Command, Fact, Policy, Spec, Task, id, state::PRIORITY_MAX};
+use super::{Command, Fact, Policy, Spec, Task, id, request::JSON_BYTES_MAX, state::PRIORITY_MAX};
 use crate::json::{JsonText, raw};
 use quorate_entity::{Context, Decision, Effect, Retry};
 use quorate_http::problem::FieldError;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::{
+    Value, json,
+    value::{RawValue, to_raw_value},
+};
+use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
 const MEMBER: &str = "$hooks";
@@ -67,15 +71,26 @@ impl Hooks {
 /// The body of a request for one task or a batch, without the hooks. `None` if it has none.
 pub fn removed_from(body: &[u8]) -> Option<Vec<u8>> {
     let text = str::from_utf8(body).ok().filter(|text| text.contains(MEMBER))?;
-    let mut body: Value = serde_json::from_str(text).ok()?;
-    let tasks = match body.get_mut("tasks") {
-        Some(batch) => batch.as_array_mut()?,
-        None => std::slice::from_mut(&mut body),
-    };
-    for payload in tasks.iter_mut().filter_map(|task| task.get_mut("payload")?.as_object_mut()) {
+    let mut body: BTreeMap<String, &RawValue> = serde_json::from_str(text).ok()?;
+    let Some(batch) = body.get("tasks") else { return Some(without_hooks(text)?.get().into()) };
+    let tasks: Vec<&RawValue> = serde_json::from_str(batch.get()).ok()?;
+    let tasks: Option<Vec<_>> = tasks.into_iter().map(|task| without_hooks(task.get())).collect();
+    let tasks = to_raw_value(&tasks?).ok()?;
+    body.insert("tasks".into(), &tasks);
+    serde_json::to_vec(&body).ok()
+}
+
+/// Tasks are parsed one at a time, because a [`Value`] can take a hundred times the size of its text.
+fn without_hooks(task: &str) -> Option<Box<RawValue>> {
+    let is_far_too_large = task.bytes().filter(|byte| !byte.is_ascii_whitespace()).count() > 2 * JSON_BYTES_MAX;
+    if is_far_too_large {
+        return None;
+    }
+    let mut task: Value = serde_json::from_str(task).ok()?;
+    if let Some(payload) = task.get_mut("payload").and_then(Value::as_object_mut) {
         payload.remove(MEMBER);
     }
-    serde_json::to_vec(&body).ok()
+    to_raw_value(&task).ok()
 }
 
 /// Adds the creation of the hooks to a decision in which the task fails or succeeds.
