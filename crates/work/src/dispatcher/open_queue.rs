@@ -207,6 +207,13 @@ impl OpenQueue {
         Ok(())
     }
 
+    /// Keeps at most this many ready tasks in memory. The others are read again when it is their turn.
+    pub fn limit_ready(&mut self, tasks_max: usize) {
+        self.ready.truncate(tasks_max);
+        self.ready.shrink();
+        self.turns.limit_positions(tasks_max);
+    }
+
     pub fn is_in_use(&self) -> bool {
         Arc::strong_count(&self.changed) > 1 || !self.leasing.is_empty()
     }

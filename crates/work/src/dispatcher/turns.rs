@@ -48,6 +48,13 @@ impl Turns {
         }
     }
 
+    /// Forgets the positions of the lanes if there are more than `lanes_max`.
+    pub fn limit_positions(&mut self, lanes_max: usize) {
+        if self.positions.len() > lanes_max {
+            self.positions = HashMap::new();
+        }
+    }
+
     /// Takes the next task with a key for which `has_room` holds. `None` if there is none, or if it is the turn of the
     /// first task without a key. That one has the rank `without_key`.
     pub fn next<E: Entity>(

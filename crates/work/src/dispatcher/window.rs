@@ -46,13 +46,23 @@ impl Window {
             return false;
         }
         self.insert(entry);
-        if self.entries.len() > ENTRIES_MAX
+        self.truncate(ENTRIES_MAX);
+        before != Some(order)
+    }
+
+    /// Keeps only the first entries in memory, and at least one.
+    pub fn truncate(&mut self, entries_max: usize) {
+        while self.entries.len() > entries_max.max(1)
             && let Some((_, dropped)) = self.entries.pop_last()
         {
             self.orders.remove(&dropped);
             self.known_to = self.entries.last().cloned();
         }
-        before != Some(order)
+    }
+
+    /// Frees the room of the entries that have left.
+    pub fn shrink(&mut self) {
+        self.orders.shrink_to(2 * self.entries.len());
     }
 
     pub fn remove(&mut self, id: &str) -> Option<u64> {
@@ -145,6 +155,10 @@ mod tests {
                 let id = id.to_string();
                 set(&mut rows, &id, order);
                 window.set(&id.as_str().into(), order);
+                if order == Some(0) {
+                    window.truncate(2);
+                    prop_assert!(window.len() <= 2);
+                }
                 prop_assert_eq!(first(&mut window, &rows), rows.0.first().cloned());
                 prop_assert!(window.len() <= ENTRIES_MAX);
                 if let Some((_, id)) = first(&mut window, &rows) {
