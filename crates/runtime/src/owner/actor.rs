@@ -21,6 +21,7 @@ use crate::{
     replica::{
         applied::Timers,
         entry::{self, Change, Item, Kept, KeyedAnswer},
+        options::{ENTITY_BYTES, LARGE_BYTES},
         registry::{
             Accepted, Decided, EntityType, State,
             app_code::{Call, Code},
@@ -109,6 +110,19 @@ enum Step {
     },
 }
 
+impl Step {
+    /// Size of the item and the reply that wait for a commit.
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Propose {
+                item, pending_reply: PendingReply::Done(reply) | PendingReply::Rejected(reply), ..
+            } => item.item.len() + reply.len(),
+            Self::AfterPending(CommandReply::Done { reply, .. }) => reply.len(),
+            Self::AfterPending(_) | Self::Now(_) => 0,
+        }
+    }
+}
+
 impl EntityActor {
     /// Handles one command. Starts the actor first if there is none. After an error the actor is gone, because a panic
     /// may have left its state half changed. `may_have_woken` is false if the caller has woken no task since it last waited.
@@ -148,7 +162,7 @@ impl EntityActor {
             })
         });
         drop(call);
-        let mut answer = Answer { sender, commit: Span::none(), _ticket: ticket };
+        let mut answer = Answer { sender, commit: Span::none(), _ticket: ticket, room: None };
         let (actor, step) = match decided.unwrap_or_else(|panic| Err(format!("panic: {}", panic.message))) {
             Ok(decided) => decided,
             Err(error) => {
@@ -157,6 +171,9 @@ impl EntityActor {
             }
         };
         drop(request);
+        if step.bytes() >= LARGE_BYTES {
+            answer.room = Box::pin(session.large_decisions.room(session, step.bytes())).await;
+        }
         match step {
             Step::Now(now) => answer.send(now),
             Step::AfterPending(then) => session.submitter.barrier(answer, then).await,
@@ -189,6 +206,11 @@ impl EntityActor {
             0
         };
         let broken = !session.machine.examine(key, version, &state);
+        if version > 0
+            && let Some(bytes) = session.machine.large_state_bytes(key)
+        {
+            session.scheduler.add_large_state(bytes, session.options.entities_cached.saturating_mul(ENTITY_BYTES));
+        }
         Ok(Box::new(Self {
             key: key.clone(),
             entity_type: entity_type.clone(),

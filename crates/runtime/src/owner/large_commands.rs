@@ -13,6 +13,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The commands in progress may have 1/4 of the backlog.
 const IN_PROGRESS_SHARE: usize = 4;
+/// The backlog is 1/4 of the shard's share.
+const BACKLOG_SHARE: usize = 4;
+/// A shard with a smaller share still has room for a few of the largest changes.
+const DIRTY_BYTES_MIN: usize = 4 << 20;
 
 pub struct LargeCommands {
     /// Maximum size of the changes that wait for a checkpoint.
@@ -27,6 +31,11 @@ pub struct NoRoom;
 impl LargeCommands {
     pub fn new(backlog_bytes_max: usize) -> Self {
         Self { backlog_bytes_max, in_progress: Arc::new(Semaphore::new(backlog_bytes_max / IN_PROGRESS_SHARE)) }
+    }
+
+    /// Size of the changes that wait for a checkpoint from which all commands of clients are refused.
+    pub fn dirty_bytes_max(backlog_bytes_max: usize) -> usize {
+        backlog_bytes_max.saturating_mul(BACKLOG_SHARE).max(DIRTY_BYTES_MIN)
     }
 
     pub fn must_wait(request: &CommandRequest) -> bool {

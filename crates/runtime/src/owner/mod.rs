@@ -26,6 +26,7 @@ pub mod inspection;
 pub mod inspector;
 pub mod jobs;
 mod large_commands;
+mod large_decisions;
 mod lists;
 mod local_tells;
 pub mod moving;

@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 use quorate_entity::{__private::invariant, ShardId};
 use quorate_net::__private::supervision::{self, TASK};
 use std::{sync::Arc, time::Duration};
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio_util::task::TaskTracker;
 use tracing::Span;
 
@@ -50,6 +50,8 @@ pub struct Answer {
     /// The span of the commit; disabled for an answer without one.
     pub commit: Span,
     pub _ticket: Ticket,
+    /// The memory of a large decision.
+    pub room: Option<OwnedSemaphorePermit>,
 }
 
 pub enum Sender {

@@ -67,6 +67,8 @@ struct State {
     idle_workers: Vec<ActorRef<Run>>,
     /// Number of workers, idle or not.
     workers: usize,
+    /// Size of the large states that actors have loaded since idle actors were last dropped for them.
+    large_state_bytes: usize,
     failures: Failures,
 }
 
@@ -189,17 +191,24 @@ impl Scheduler {
         state.slots.retain(|_, slot| now.duration_since(slot.last_used) < idle || !slot.is_idle());
     }
 
-    /// Drops the actors of these entities, if they are idle. That of an erased entity stays, because it has the time from
-    /// which new versions must be numbered.
+    /// Drops the actors of these entities, if they are idle.
     pub fn passivate_now<'a>(&self, keys: impl Iterator<Item = &'a EntityKey>) {
         let slots = &mut self.state.lock().slots;
         for key in keys {
-            if slots
-                .get(key)
-                .is_some_and(|slot| slot.is_idle() && slot.actor.as_ref().is_some_and(|actor| actor.has_events()))
-            {
+            if slots.get(key).is_some_and(Slot::can_be_dropped_early) {
                 slots.remove(key);
             }
+        }
+    }
+
+    /// Counts a large state that an actor has loaded. Drops the idle actors each time that those exceed `bytes_max`,
+    /// because the limit on active entities counts only their number.
+    pub fn add_large_state(&self, bytes: usize, bytes_max: usize) {
+        let mut state = self.state.lock();
+        state.large_state_bytes += bytes;
+        if state.large_state_bytes > bytes_max {
+            state.large_state_bytes = bytes;
+            state.slots.retain(|_, slot| !slot.can_be_dropped_early());
         }
     }
 
@@ -286,6 +295,11 @@ impl Slot {
     fn new(last_used: Instant) -> Self {
         let (mailbox, in_flight) = Default::default();
         Self { actor: None, mailbox, is_scheduled: false, in_flight, last_used }
+    }
+
+    /// The actor of an erased entity stays, because it has the time from which new versions must be numbered.
+    fn can_be_dropped_early(&self) -> bool {
+        self.is_idle() && self.actor.as_ref().is_some_and(|actor| actor.has_events())
     }
 
     /// True if a new actor from the applied state would behave the same.

@@ -12,6 +12,7 @@ use super::{
     hosted::{HostedActors, is_lease},
     jobs::{self, queues::Queues},
     large_commands::LargeCommands,
+    large_decisions::LargeDecisions,
     local_tells::LocalTell,
     moving::Sending,
     outbox::{self, Outbox},
@@ -95,6 +96,7 @@ pub struct Session {
     dirty_bytes_max: usize,
     /// `None` without `node.memory_max`.
     large_commands: Option<LargeCommands>,
+    pub(super) large_decisions: LargeDecisions,
 }
 
 /// The arguments for a session.
@@ -154,6 +156,8 @@ impl Session {
         let submitter = proposer.start(stop.clone());
         let (outbox, delivered) = Outbox::new(options.tells_in_flight);
         let is_held = machine.hold().stage() == Stage::Complete;
+        let dirty_bytes_in_share = backlog_bytes_max.map_or(usize::MAX, LargeCommands::dirty_bytes_max);
+        let dirty_bytes_max = options.dirty_bytes_max().min(dirty_bytes_in_share);
         let session = Arc::new(Self {
             shard,
             group_id,
@@ -162,7 +166,8 @@ impl Session {
             submitter,
             others,
             admission: Arc::new(Semaphore::new(options.commands_in_flight)),
-            dirty_bytes_max: options.dirty_bytes_max(),
+            dirty_bytes_max,
+            large_decisions: LargeDecisions::new(dirty_bytes_max),
             large_commands: backlog_bytes_max.map(LargeCommands::new),
             options,
             uptime: Uptime::new(clock.now_ms()),

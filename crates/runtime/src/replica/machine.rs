@@ -206,6 +206,14 @@ impl ShardMachine {
         self.0.state.lock().copy_of(key)
     }
 
+    /// The size of a state that [`Self::entity`] has just loaded, if it is large. The cache then returns to its limit.
+    pub fn large_state_bytes(&self, key: &EntityKey) -> Option<usize> {
+        let mut state = self.0.state.lock();
+        let bytes = Some(state.stored_bytes(key)).filter(|bytes| *bytes >= LARGE_BYTES)?;
+        state.shrink_cache(self.0.entities_cached);
+        Some(bytes)
+    }
+
     /// True if the entity has no state because this build cannot decode one of its events.
     pub fn has_unknown_event(&self, key: &EntityKey) -> bool {
         self.0.state.lock().entity(key).is_ok_and(|entity| entity.has_unknown_event)

@@ -220,6 +220,11 @@ impl AppliedState {
         Ok((entity.version, entity.at_ms, state))
     }
 
+    /// The size of a cached entity's state at its last checkpoint, in bytes.
+    pub fn stored_bytes(&self, key: &EntityKey) -> usize {
+        self.entities.get(key).map_or(0, |entity| entity.stored_bytes)
+    }
+
     /// The cached entities that have an event which this build cannot decode.
     pub fn with_unknown_events(&self) -> impl Iterator<Item = &EntityKey> {
         self.entities.iter().filter(|(_, entity)| entity.has_unknown_event).map(|(key, _)| key)
