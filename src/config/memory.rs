@@ -31,7 +31,7 @@ mod tests {
         let mut config = loaded(&[("http.import_bytes_max", "100MiB")]).config;
         config.fit_http_to_memory();
         let limits = (config.http.body_memory_max, config.http.import_bytes_max, config.http.connections_max);
-        assert_eq!(limits, (ByteSize::mib(36), ByteSize::mib(100), 768));
+        assert_eq!(limits, (ByteSize::mib(18), ByteSize::mib(100), 768));
         let mut config = loaded(&[("http.body_bytes_max", "30MiB")]).config;
         config.fit_http_to_memory();
         config.validate().expect("the largest body fits");

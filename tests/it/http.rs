@@ -23,6 +23,7 @@ pub mod inspector;
 mod inventory;
 mod lists;
 mod members;
+mod memory;
 mod mounted;
 mod no_gateway;
 mod operations;

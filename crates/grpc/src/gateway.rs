@@ -20,6 +20,8 @@ use tower::ServiceExt;
 const ERROR_CODE: &str = "x-error-code";
 /// The members of a problem that a client acts on, and the metadata of the error that holds each.
 const ERROR_MEMBERS: [(&str, &str); 2] = [("reason", "x-error-reason"), ("starting_after", "x-error-starting-after")];
+/// Maximum size of an error's message. It is sent as a header, and can repeat any part of the request.
+const DETAIL_BYTES_MAX: usize = 4096;
 /// Everything else is encoded in a path.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
@@ -65,6 +67,8 @@ impl Gateway {
         let mut body = Vec::new();
         serde_path_to_error::serialize(&message, &mut serde_json::Serializer::new(&mut body))
             .map_err(|error| invalid(&format!("{}: {}", error.path(), error.inner())))?;
+        // Only the body is counted while the route works.
+        drop(message);
         parse(self.send_for(extensions.remove(), method, path, metadata, body).await?)
     }
 
@@ -112,7 +116,8 @@ impl Gateway {
         if !head.status.is_success() {
             return Err(refusal_of(head.status, head.headers, &body));
         }
-        Ok(Response::from_parts(MetadataMap::from_headers(head.headers), body, Default::default()))
+        // The extensions keep the memory of the response counted.
+        Ok(Response::from_parts(MetadataMap::from_headers(head.headers), body, head.extensions))
     }
 }
 
@@ -182,7 +187,7 @@ pub fn refusal(status: StatusCode, code: &str, detail: &str, headers: HeaderMap)
     if let Ok(code) = AsciiMetadataValue::try_from(code) {
         metadata.insert(ERROR_CODE, code);
     }
-    Status::with_metadata(code_of(status, code), detail, metadata)
+    Status::with_metadata(code_of(status, code), &detail[..detail.floor_char_boundary(DETAIL_BYTES_MAX)], metadata)
 }
 
 fn code_of(status: StatusCode, code: &str) -> Code {

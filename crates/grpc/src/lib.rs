@@ -13,6 +13,7 @@
 #![warn(missing_docs)]
 
 mod documents;
+mod entries;
 mod gateway;
 mod health;
 mod json;
@@ -59,6 +60,6 @@ pub fn add_to(http: Router, limits: Limits) -> Router {
         .route_service("/quorate.v1.DocumentService/{method}", documents)
         .route_service("/quorate.v1.OrderService/{method}", orders)
         .route_service("/grpc.health.v1.Health/{method}", Health::server(http.clone()))
-        .layer(from_fn_with_state(limits, limits::apply));
-    http.merge(services).merge(reflection)
+        .layer(from_fn_with_state(limits.clone(), limits::apply));
+    http.merge(services).merge(reflection.route_layer(from_fn_with_state(limits, limits::count_head)))
 }

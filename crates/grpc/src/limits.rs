@@ -1,6 +1,6 @@
-//! The limits of a call: the size of its message, the time to send it, and the deadline that the client has set.
+//! The limits of a call: its memory, the size of its message, the time to send it, and the client's deadline.
 
-use crate::gateway;
+use crate::{entries, gateway};
 use axum::{
     body::Body,
     extract::{Request, State},
@@ -8,24 +8,34 @@ use axum::{
     middleware::Next,
     response::Response,
 };
-use quorate_http::body::Limits;
+use futures::FutureExt;
+use quorate_http::{
+    __private::{hold_until_sent, with_head},
+    body::Limits,
+    problem::Problem,
+};
 use std::time::Duration;
+use tonic::Status;
 
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
+/// These calls stay open, and have a limit of their own.
+const WATCH: &str = "/grpc.health.v1.Health/Watch";
 
 pub async fn apply(State(limits): State<Limits>, request: Request, next: Next) -> Response {
     let timeout = timeout(request.headers());
     let key = request.headers().get(IDEMPOTENCY_KEY).cloned();
     let answered = async {
+        let memory = limits.memory.take_head(&request).map_err(refusal)?;
         let (head, body) = request.into_parts();
-        match limits.read(body).await {
-            Ok(message) => next.run(Request::from_parts(head, Body::from(message))).await,
-            Err(problem) => {
-                let (code, detail) = (problem.code, problem.detail);
-                gateway::refusal(code.status(), code.as_str(), &detail, HeaderMap::new()).into_http()
-            }
-        }
+        let message = limits.read(body).await.map_err(refusal)?;
+        entries::check(head.uri.path(), &message)?;
+        let is_watch = head.uri.path() == WATCH;
+        let response = next.run(Request::from_parts(head, Body::from(message))).await;
+        let mut response = if is_watch { response } else { with_head(response, memory) };
+        hold_until_sent(&mut response);
+        Ok::<_, Status>(response)
     };
+    let answered = answered.map(|answered| answered.unwrap_or_else(Status::into_http));
     let mut response = match timeout {
         None => answered.await,
         Some(timeout) => tokio::time::timeout(timeout, answered).await.unwrap_or_else(|_| deadline_exceeded()),
@@ -37,6 +47,20 @@ pub async fn apply(State(limits): State<Limits>, request: Request, next: Next) -
         response.headers_mut().insert(IDEMPOTENCY_KEY, key);
     }
     response
+}
+
+/// Counts the memory of a call whose requests are a stream.
+pub async fn count_head(State(limits): State<Limits>, request: Request, next: Next) -> Response {
+    let mut response = match limits.memory.take_head(&request) {
+        Ok(memory) => with_head(next.run(request).await, memory),
+        Err(problem) => refusal(problem).into_http(),
+    };
+    hold_until_sent(&mut response);
+    response
+}
+
+fn refusal(Problem { code, detail, .. }: Problem) -> Status {
+    gateway::refusal(code.status(), code.as_str(), &detail, HeaderMap::new())
 }
 
 /// The route may have begun its work, so the outcome is unknown.

@@ -13,7 +13,7 @@
 //! | [`openapi`] | the description of all routes, and `/docs` |
 //! | `admin`, [`console`], `feed` | the routes for operators, the pages for people, and the feed of changes |
 //! | `server` | [`serve`]: connections, their limit, slow clients, TLS, and the orderly shutdown |
-//! | `middleware` | request ids, panics, metrics, CORS and unknown paths |
+//! | `middleware` | request ids, panics, metrics, memory, CORS and unknown paths |
 //! | [`auth`] | access tokens |
 //! | [`mod@routes`] | declares routes with their description |
 //! | `api` | [`Api`], and all that handlers use: [`problem`], [`extract`], [`reply`], `resource`, `lists`, `table`, `sse` |
@@ -50,7 +50,10 @@ pub mod __private {
     pub use crate::{
         api::rights::{Area, Rights, check_scope},
         auth::scoped::{ScopedRoute, Target},
-        middleware::request::counted,
+        middleware::{
+            memory::{hold_until_sent, with_head},
+            request::counted,
+        },
         options::tokens::{check_name as check_token_name, hash as token_hash},
     };
 }
@@ -196,7 +199,8 @@ impl Interface {
             guard = guard.map(|guard| guard.with_stored(cluster.known_tokens(), routes));
         }
         let shared = shares_access.then(|| cluster.shared_settings().clone());
-        let gate = request::Gate::new(cluster.phase(), &options, guard, shared, Some(cluster.clone()));
+        let gate =
+            request::Gate::new(cluster.phase(), &options, guard, shared, Some(cluster.clone()), body_memory.clone());
         let texts = api::Texts {
             config,
             description: LazyLock::new(Box::new(move || openapi::document_of(app.description, has_feed))),

@@ -48,7 +48,7 @@ pub use config::Config;
 #[doc(hidden)]
 pub mod __private {
     pub use crate::{
-        admission::{add_change, as_one_request, begin_long_wait, may_have_changed, remove_change},
+        admission::{add_change, as_one_request, begin_long_wait, may_have_changed, memory, remove_change},
         catalog::{
             BackupFailure, CertificateKind, Choice, KnownTokens, SettingDifference, SharedSettings, StoredToken,
             TokenChange, TokenEntry, TokenRefusal,

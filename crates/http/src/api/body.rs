@@ -4,7 +4,12 @@
 //! A body can use at most as much of the shared memory as remains free. So stalled bodies never take all
 //! of it, and there is always room for the next small one.
 
-use super::problem::{Code, Problem};
+pub use super::memory::Memory;
+
+use super::{
+    memory::reserve_for_json,
+    problem::{Code, Problem},
+};
 use crate::options::Options;
 use axum::{
     body::{Body, Bytes, HttpBody},
@@ -13,8 +18,8 @@ use axum::{
 };
 use flate2::read::MultiGzDecoder;
 use http_body_util::BodyExt;
-use std::{io::Read, sync::Arc, time::Duration};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use std::{io::Read, time::Duration};
+use tokio::sync::OwnedSemaphorePermit;
 
 /// Maximum time for which the rest of a refused body is read and discarded. A response that is sent while
 /// the client is still sending can be lost.
@@ -52,8 +57,14 @@ impl Limits {
         self.read_encoded(&head.headers, body).await
     }
 
-    /// Like [`Limits::read_request`], for a caller that keeps the headers.
-    pub(super) async fn read_encoded(&self, headers: &HeaderMap, body: Body) -> Result<Bytes, Problem> {
+    /// Like [`Limits::read_request`]. It then waits for the memory that the parsed JSON takes.
+    pub(super) async fn read_json(&self, headers: &HeaderMap, body: Body) -> Result<Bytes, Problem> {
+        let json = self.read_encoded(headers, body).await?;
+        reserve_for_json(&json).await?;
+        Ok(json)
+    }
+
+    async fn read_encoded(&self, headers: &HeaderMap, body: Body) -> Result<Bytes, Problem> {
         match is_gzip(headers) {
             Ok(false) => self.read(body).await,
             Ok(true) => Box::pin(self.decompress(&self.read(body).await?)).await,
@@ -221,43 +232,6 @@ impl AsRef<[u8]> for Whole {
     }
 }
 
-/// The memory that all request bodies of a node share (`http.body_memory_max`): one permit per byte.
-#[derive(Debug, Clone)]
-pub struct Memory(Arc<Semaphore>);
-
-impl Memory {
-    /// Creates a budget of `bytes_max` bytes. It does not allocate them.
-    pub fn new(bytes_max: u64) -> Self {
-        let bytes = usize::try_from(bytes_max).unwrap_or(usize::MAX);
-        Self(Arc::new(Semaphore::new(bytes.min(Semaphore::MAX_PERMITS))))
-    }
-
-    /// Takes memory for one request. It is released when the permit is dropped.
-    ///
-    /// # Errors
-    /// 503 if not enough is left.
-    pub fn take(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Problem> {
-        // No request can ask for more than `u32::MAX` bytes.
-        let wanted = u32::try_from(bytes).ok().filter(|_| bytes <= self.0.available_permits());
-        wanted.and_then(|bytes| self.0.clone().try_acquire_many_owned(bytes).ok()).ok_or_else(full)
-    }
-
-    /// Takes more memory for a body, which can then hold at most as much as remains free.
-    fn take_more(&self, held: &mut OwnedSemaphorePermit, bytes: usize) -> Result<(), Problem> {
-        let left = self.0.available_permits().saturating_sub(bytes);
-        if held.num_permits() + bytes > left {
-            return Err(full());
-        }
-        held.merge(self.take(bytes)?);
-        Ok(())
-    }
-}
-
-fn full() -> Problem {
-    let detail = "the bodies of other requests use all memory that `http.body_memory_max` allows; nothing happened";
-    Problem::new(Code::BodyMemoryFull, detail).retry_after(1)
-}
-
 /// Reads and discards the rest of a body for a short time, so that the client gets the response.
 pub fn discard(mut body: impl HttpBody<Data: Send, Error: Send> + Send + Unpin + 'static) {
     quorate_net::__private::supervision::spawn(async move {
@@ -298,9 +272,9 @@ mod tests {
         while stalling.iter().filter(|body| !body.is_finished()).count() > 3 {
             tokio::task::yield_now().await;
         }
-        assert_eq!(limits.memory.0.available_permits(), 4000 - 3 * 999);
+        assert_eq!(limits.memory.free_for_bodies(), 4000 - 3 * 999);
         let small = limits.read(Body::from("x".repeat(400))).await.expect("there is room");
-        assert_eq!((small.len(), limits.memory.0.available_permits()), (400, 4000 - 3 * 999 - 400));
+        assert_eq!((small.len(), limits.memory.free_for_bodies()), (400, 4000 - 3 * 999 - 400));
         for body in stalling.into_iter().filter(|body| body.is_finished()) {
             let refused = body.await.expect("no panic").expect_err("no room");
             assert_eq!((refused.code, refused.retry_after_s), (Code::BodyMemoryFull, Some(1)));
@@ -346,13 +320,13 @@ mod tests {
             let refused = read(encoding, body).await.expect_err("refused");
             assert_eq!(refused.code.status().as_u16(), status, "{encoding}: {}", refused.detail);
         }
-        assert_eq!(limits.memory.0.available_permits(), 8000, "all memory is given back");
+        assert_eq!(limits.memory.free_for_bodies(), 8000, "all memory is given back");
     }
 
     #[tokio::test]
     async fn memory_is_given_back_with_the_last_copy_of_the_bytes() {
         let limits = limits(4000);
-        let free = || limits.memory.0.available_permits();
+        let free = || limits.memory.free_for_bodies();
         let parts = stream::iter((0..10).map(|_| Ok::<_, Infallible>("0123456789")));
         let bytes = limits.read(Body::from_stream(parts)).await.expect("small");
         assert_eq!((&bytes[..12], free()), (&b"012345678901"[..], 3900));

@@ -110,9 +110,8 @@ impl<T> Json<T> {
         parse: fn(&[u8]) -> Result<T, Problem>,
     ) -> Result<Self, Problem> {
         is_json(headers)?;
-        let bytes = without_bom(limits.read_encoded(headers, body).await?)?;
-        note_body(&bytes);
-        Ok(Self { value: parse(&bytes)?, bytes })
+        let bytes = without_bom(limits.read_json(headers, body).await?)?;
+        Self::parsed(bytes, parse)
     }
 
     /// Reads an object. An empty body counts as `{}`, whatever its content type is.
@@ -120,13 +119,20 @@ impl<T> Json<T> {
     where
         T: DeserializeOwned + Default,
     {
-        let bytes = without_bom(limits.read_encoded(headers, body).await?)?;
+        let bytes = without_bom(limits.read_json(headers, body).await?)?;
         if bytes.is_empty() {
             return Ok(Self { value: T::default(), bytes: Bytes::from_static(b"{}") });
         }
         is_json(headers)?;
-        note_body(&bytes);
-        Ok(Self { value: parse_object(&bytes)?, bytes })
+        Self::parsed(bytes, parse_object)
+    }
+
+    fn parsed(bytes: Bytes, parse: fn(&[u8]) -> Result<T, Problem>) -> Result<Self, Problem> {
+        let value = parse(&bytes);
+        if value.is_ok() || bytes.len() <= LENIENT_BYTES_MAX {
+            note_body(&bytes);
+        }
+        Ok(Self { value: value?, bytes })
     }
 }
 
@@ -198,10 +204,10 @@ const ERRORS_MAX: usize = 50;
 /// serde stops at the first field that it cannot read. This puts something readable in its place and reads again, so that
 /// the client learns of all wrong fields at once.
 fn read_the_rest<T: DeserializeOwned>(bytes: &[u8], first: Problem) -> Result<(T, Vec<FieldError>), Problem> {
-    let body = serde_json::from_slice::<Value>(bytes);
-    let (Ok(mut body), Code::ValidationFailed, ..=LENIENT_BYTES_MAX) = (body, first.code, bytes.len()) else {
+    if first.code != Code::ValidationFailed || bytes.len() > LENIENT_BYTES_MAX {
         return Err(first);
-    };
+    }
+    let Ok(mut body) = serde_json::from_slice::<Value>(bytes) else { return Err(first) };
     let mut errors = first.errors;
     while errors.len() < ERRORS_MAX
         && let Some(last) = errors.last().cloned()

@@ -9,6 +9,7 @@ pub mod headers;
 mod idempotency_key;
 pub mod identity;
 pub mod lists;
+pub(crate) mod memory;
 pub(crate) mod notes;
 pub mod problem;
 pub mod reply;

@@ -3,5 +3,6 @@
 pub mod admission;
 pub mod cors;
 pub mod fallback;
+pub mod memory;
 mod outcome;
 pub mod request;

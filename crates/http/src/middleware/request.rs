@@ -12,10 +12,11 @@
 use super::{
     admission,
     cors::{self, Cors, Trusted},
-    outcome,
+    memory, outcome,
 };
 use crate::{
     api::{
+        body::Memory,
         headers::{IDEMPOTENCY_KEY, REQUEST_ID, TRACE_ID, Trace, traceparent},
         problem::{Code, MEDIA_TYPE, Problem, RawMember, body_text},
     },
@@ -41,7 +42,7 @@ use futures::{
 };
 use metrics::{counter, histogram};
 use quorate_runtime::{
-    __private::{SharedSettings, as_one_request},
+    __private::{SharedSettings, as_one_request, may_have_changed, memory::Account},
     cluster::{Cluster, Phase, Unavailable},
 };
 use quorate_telemetry::{Traceparent, names};
@@ -68,6 +69,7 @@ pub struct Gate {
     shared: Option<SharedSettings>,
     /// `None` in tests without a node.
     cluster: Option<Cluster>,
+    memory: Memory,
 }
 
 /// The result of the checks before a route.
@@ -85,13 +87,23 @@ impl Gate {
         guard: Option<Guard>,
         shared: Option<SharedSettings>,
         cluster: Option<Cluster>,
+        memory: Memory,
     ) -> Arc<Self> {
         if let Some(shared) = &shared {
             agreement::share(shared, guard.as_ref(), &options.trusted_origins);
         }
         let trusted = Trusted::of(&options.trusted_origins);
         let closed = Closed::of(options, cluster.as_ref().map(|cluster| &cluster.config().node));
-        Arc::new(Self { phase, trusted, guard, closed, refusal_limit: RefusalLimit::default(), shared, cluster })
+        Arc::new(Self {
+            phase,
+            trusted,
+            guard,
+            closed,
+            refusal_limit: RefusalLimit::default(),
+            shared,
+            cluster,
+            memory,
+        })
     }
 
     /// Wraps each route of a router; see the module.
@@ -121,15 +133,7 @@ impl Gate {
             }
             _ => None,
         };
-        let is_write = !request.method().is_safe();
-        let corrected = move |Ok(mut response): Result<Response, Infallible>| {
-            if is_write {
-                outcome::correct_refusal(&mut response);
-            }
-            response
-        };
-        // A route is always ready, and begins its work when it is polled.
-        let call = |request| as_one_request(work, next.call(request).map(corrected));
+        let mut call = |request| memory::answer(&self.memory, request, next, call_route);
         match (checked, refusal) {
             (Checked::Passed, None) => Either::Left(call(request)),
             (Checked::Passed, Some(refusal)) => Either::Right(admission::refuse(request.into_body(), refusal).boxed()),
@@ -183,6 +187,23 @@ impl Gate {
     }
 }
 
+fn call_route(next: &mut Route, request: Request) -> impl Future<Output = Response> + Send + use<> {
+    let work = admission::work_of(request.method(), request.extensions().get::<MatchedPath>());
+    let is_write = !request.method().is_safe();
+    let corrected = move |Ok(mut response): Result<Response, Infallible>| {
+        if is_write {
+            outcome::correct_refusal(&mut response);
+        } else if may_have_changed()
+            && let Some(account) = Account::current()
+        {
+            account.note_change();
+        }
+        response
+    };
+    // A route is always ready, and begins its work when it is polled.
+    as_one_request(work, next.call(request).map(corrected))
+}
+
 /// As an `async fn`, its future would contain the request several times.
 fn wrap(
     gate: Arc<Gate>,
@@ -226,6 +247,7 @@ fn wrap(
             cors.add_to(&mut response);
         }
         render_problem(&mut response, &trace, has_key);
+        memory::hold_until_sent(&mut response);
         let headers = response.headers_mut();
         headers.insert(REQUEST_ID, trace.request_id.clone());
         if let Ok(trace_id) = HeaderValue::from_str(&trace.trace_id) {
@@ -310,7 +332,7 @@ mod tests {
     use super::*;
     use crate::{
         api::{
-            body::{Limits, Memory},
+            body::Limits,
             extract::{Json, Params},
         },
         middleware::fallback,
@@ -338,7 +360,9 @@ mod tests {
             .route("/bare", get(|| async { (StatusCode::IM_A_TEAPOT, "short and stout") }))
             .method_not_allowed_fallback(fallback::method_not_allowed)
             .fallback(fallback::route_not_found);
-        Gate::new(watch::channel(phase).1, &Options::default(), None, None, None).around(routes).with_state(limits)
+        Gate::new(watch::channel(phase).1, &Options::default(), None, None, None, limits.memory.clone())
+            .around(routes)
+            .with_state(limits)
     }
 
     fn panic_in_handler() -> &'static str {

@@ -18,8 +18,9 @@ use tokens::TokenOptions;
 pub struct Options {
     /// The maximum size of a request body, after decompression.
     pub body_bytes_max: ByteSize,
-    /// The memory for the bodies of all requests in progress. It must be at least twice `body_bytes_max`. A request
-    /// whose body does not fit gets 503 `body-memory-full`. See docs/operate/deployment.md#files-and-memory.
+    /// The memory for the bodies of all requests in progress. Their parsed forms and the responses share as much
+    /// again. It must be at least twice `body_bytes_max`. A request that finds no room gets 503 `body-memory-full`.
+    /// See docs/reference/limits.md#requests-and-responses.
     pub body_memory_max: ByteSize,
     /// The time that a client has to send the body of a request, counted from the end of the headers.
     #[serde(with = "humantime_serde")]

@@ -12,6 +12,7 @@
 
 mod door;
 mod lanes;
+pub mod memory;
 mod rule;
 mod scope;
 #[cfg(test)]

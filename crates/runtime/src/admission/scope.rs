@@ -60,6 +60,7 @@ pub fn may_have_changed() -> bool {
 /// Says that the present request now waits for something that is no work of the cluster, such as a worker.
 pub fn begin_long_wait() {
     with_request(|request| request.pass = None);
+    super::memory::release_for_wait();
 }
 
 /// `None` outside of a request.

@@ -127,6 +127,7 @@ impl<E: Entity> EntityRef<E> {
         let _step = self.begin_step(&router, "read", &key, timeout).await?;
         let request = QueryRequest { key, query, consistency };
         let reply = router.query(request, timeout.saturating_sub(started.elapsed())).await?;
+        admission::memory::count_read(reply.bytes())?;
         Ok((router, reply))
     }
 
@@ -255,6 +256,7 @@ impl<E: Entity> EntityRef<E> {
                 _ => true,
             };
             if is_new || deadline.saturating_duration_since(tokio::time::Instant::now()) < TICK {
+                admission::memory::count_read(reply.bytes())?;
                 return Ok((router, reply));
             }
         }

@@ -14,7 +14,7 @@ use super::{
     inspection::{OWNERS_ASKED, Page},
 };
 use crate::{
-    admission::Work,
+    admission::{Work, memory::count_read},
     catalog::Layout,
     replica::lists::{ENTRIES_MAX, ListEntry, ListPart, ListQuery, ListRequest},
     request::{Consistency, Unavailable},
@@ -234,7 +234,11 @@ impl PageRequest {
                 let asked = ListQuery { after, ..self.query.clone() };
                 let request =
                     ListRequest { group: self.layout.group(ShardId(shard)), asked, consistency: self.consistency };
-                async move { Ok((shard, self.router.list(&request, self.lists_version, self.deadline).await?)) }
+                async move {
+                    let part = self.router.list(&request, self.lists_version, self.deadline).await?;
+                    count_read(part.entries.iter().map(|entry| entry.state.bytes()).sum())?;
+                    Ok((shard, part))
+                }
             });
             let asked: Vec<_> = asked.collect();
             let parts = stream::iter(asked).buffer_unordered(OWNERS_ASKED).try_collect::<Vec<_>>().await;

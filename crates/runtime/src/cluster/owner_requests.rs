@@ -85,7 +85,7 @@ impl Cluster {
         let asked = shard(router.shards());
         let choose = Box::new(move |layout: Layout| layout.group(shard(layout.shards)));
         match router.ask_owner_renewing(choose, ask, renew, timeout).await? {
-            Answer::Service(reply) => wire::decode("reply", &reply).map_err(|error| {
+            Answer::Service(reply) => wire::decode("reply", counted(&reply)?).map_err(|error| {
                 tracing::error!(service = S::NAME, %error, "a service has acted, but this build cannot read its reply");
                 Unavailable::OutcomeUnknown { shard: asked }
             }),
@@ -93,6 +93,10 @@ impl Cluster {
             _ => Err(Unavailable::unexpected_reply()),
         }
     }
+}
+
+fn counted(reply: &[u8]) -> Result<&[u8], Unavailable> {
+    admission::memory::count_read(reply.len()).map(|()| reply)
 }
 
 fn service_ask<S: OwnerService>(request: &S::Request) -> Result<Ask, Unavailable> {

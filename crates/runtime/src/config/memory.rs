@@ -38,9 +38,9 @@ pub struct MemoryShares {
 }
 
 impl MemoryShares {
-    /// Memory for the bodies of all requests.
+    /// Memory for the bodies of all requests. The work on requests takes as much again.
     pub fn bodies(self) -> ByteSize {
-        ByteSize::b(self.part_bytes * BODIES_PARTS)
+        ByteSize::b(self.part_bytes * BODIES_PARTS / 2)
     }
 
     /// Maximum size of a file to import. All imports together take twice that.
@@ -129,7 +129,8 @@ impl Config {
 }
 
 /// The least `node.memory_max` for a node that may hold this many replicas, in bytes.
-pub(crate) fn memory_needed(shards: u16) -> u64 {
+#[doc(hidden)]
+pub fn memory_needed(shards: u16) -> u64 {
     BYTES_MIN.max(PROGRAM_BYTES + u64::from(shards) * SHARD_BYTES_MIN * PARTS / SHARDS_PARTS)
 }
 
@@ -158,7 +159,7 @@ mod tests {
             let entities = (2 * shard.entities_cached * replica::options::ENTITY_BYTES) as u64;
             let replica = 2 * log.log_cache.as_u64() + 6 * shard.checkpoint_bytes.as_u64() + entities;
             let store = storage.cache_bytes_max.as_u64() + 2 * storage.queue_bytes_max.as_u64();
-            let clients = shares.bodies().as_u64() + 2 * shares.import().as_u64();
+            let clients = 2 * shares.bodies().as_u64() + 2 * shares.import().as_u64();
             let others = storage.journal_kept.as_u64() / 2 + shares.connections() as u64 * CONNECTION_BYTES;
             let sum = PROGRAM_BYTES + u64::from(shards) * replica + store + clients + others;
             assert!(sum <= mib << 20, "{mib} MiB, {shards} shards: {sum}");

@@ -6,8 +6,7 @@ mod rules;
 mod secret;
 pub(crate) mod sections;
 
-pub use memory::MemoryShares;
-pub(crate) use memory::memory_needed;
+pub use memory::{MemoryShares, memory_needed};
 pub use quorate_net::Invalid;
 pub use rules::{NODE_NAME_FIX, SECRET_LEN_MIN, is_node_name};
 pub use secret::{REDACTED, Secret};

@@ -147,6 +147,17 @@ pub enum QueryReply {
     Erased,
 }
 
+impl QueryReply {
+    /// Size of its state or its events, in bytes.
+    pub fn bytes(&self) -> usize {
+        match self {
+            Self::State(stored) => stored.bytes(),
+            Self::History(events) => events.iter().map(StoredEvent::bytes).sum(),
+            Self::NotOwner { .. } | Self::Unavailable(_) | Self::Erased => 0,
+        }
+    }
+}
+
 /// An entity's state, encoded.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct StoredState {

@@ -294,11 +294,11 @@ codes! {
         "Spread the clients over the nodes. Or raise `http.connections_max`, together with the process's limit on \
          open files.";
 
-    /// The bodies of other requests in progress use too much of `http.body_memory_max`. One body may use at most half
-    /// of the memory that the others leave free.
+    /// Other requests in progress, or their responses, use too much of `http.body_memory_max`. Large requests are
+    /// refused first.
     BodyMemoryFull "body-memory-full" SERVICE_UNAVAILABLE "This node has no memory left for request bodies"
         "Nothing happened. Retry after `retry-after` seconds, or use another node. If the error continues, look for \
-         clients that send their bodies slowly, or raise `http.body_memory_max`.";
+         clients that send or read slowly, or raise `http.body_memory_max`.";
 
     /// No majority of the shard's replicas has free disk space. Reads still work. See
     /// docs/operate/operations.md#a-full-disk.
