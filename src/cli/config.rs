@@ -5,7 +5,7 @@ use super::{
     args::{Config, ConfigCommand, NodeSettings},
     open_files, output,
 };
-use crate::config::{Error, Loaded};
+use crate::config::{Error, Loaded, container};
 use quorate_net::transport::tls::Tls;
 use std::path::Path;
 
@@ -19,6 +19,7 @@ pub(super) fn run(args: &Config) -> Result<(), Failure> {
 /// Loads the configuration for `settings` (file, environment, flags) and adapts it to the limits of this process.
 pub(super) fn load(settings: &NodeSettings) -> Result<Loaded, Error> {
     Loaded::load(settings.config.as_deref(), variables(), settings.overrides())?
+        .fit_container(container::memory_limit(Path::new("/")))
         .fit_open_files(open_files::raise_limit())
 }
 

@@ -54,6 +54,7 @@ pub(super) fn run(args: &args::Node, program: Program) -> Result<(), Failure> {
         }
         other => other.map_err(|error| Failure::usage(error.to_string()))?,
     }
+    loaded.log_container();
     usable_directory(&config.node.data_dir)?;
     let http = bind_http(&config)?;
     if let Ok(bound) = http.local_addr() {

@@ -14,6 +14,8 @@
 //!
 //! This module does not interpret options; the component that owns them does.
 
+#[cfg(feature = "program")]
+pub(crate) mod container;
 mod error;
 mod load;
 #[cfg(feature = "http")]

@@ -9,6 +9,11 @@ use std::{collections::BTreeMap, fmt, path::PathBuf};
 pub enum Source {
     /// The built-in value.
     Default,
+    /// Derived from the memory limit of the process's cgroup.
+    Container {
+        /// The limit, in bytes.
+        limit_bytes: u64,
+    },
     /// Set by the program that embeds the node.
     Code,
     /// A line (1-based) of a file.
@@ -28,6 +33,7 @@ impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Default => f.write_str("default"),
+            Self::Container { limit_bytes } => write!(f, "the container's limit of {} MiB", limit_bytes >> 20),
             Self::Code => f.write_str("set in code"),
             Self::File { path, line } => write!(f, "{}:{line}", path.display()),
             Self::Env(name) => write!(f, "environment {name}"),
