@@ -9,11 +9,7 @@ use axum::{
     response::Response,
 };
 use futures::FutureExt;
-use quorate_http::{
-    __private::{hold_until_sent, with_head},
-    body::Limits,
-    problem::Problem,
-};
+use quorate_http::{__private::hold_until_sent, body::Limits, problem::Problem};
 use std::time::Duration;
 use tonic::Status;
 
@@ -30,9 +26,8 @@ pub async fn apply(State(limits): State<Limits>, request: Request, next: Next) -
         let message = limits.read(body).await.map_err(refusal)?;
         entries::check(head.uri.path(), &message)?;
         let is_watch = head.uri.path() == WATCH;
-        let response = next.run(Request::from_parts(head, Body::from(message))).await;
-        let mut response = if is_watch { response } else { with_head(response, memory) };
-        hold_until_sent(&mut response);
+        let mut response = next.run(Request::from_parts(head, Body::from(message))).await;
+        hold_until_sent(&mut response, if is_watch { None } else { memory });
         Ok::<_, Status>(response)
     };
     let answered = answered.map(|answered| answered.unwrap_or_else(Status::into_http));
@@ -51,11 +46,12 @@ pub async fn apply(State(limits): State<Limits>, request: Request, next: Next) -
 
 /// Counts the memory of a call whose requests are a stream.
 pub async fn count_head(State(limits): State<Limits>, request: Request, next: Next) -> Response {
-    let mut response = match limits.memory.take_head(&request) {
-        Ok(memory) => with_head(next.run(request).await, memory),
-        Err(problem) => refusal(problem).into_http(),
+    let memory = match limits.memory.take_head(&request) {
+        Ok(memory) => memory,
+        Err(problem) => return refusal(problem).into_http(),
     };
-    hold_until_sent(&mut response);
+    let mut response = next.run(request).await;
+    hold_until_sent(&mut response, memory);
     response
 }
 

@@ -50,10 +50,7 @@ pub mod __private {
     pub use crate::{
         api::rights::{Area, Rights, check_scope},
         auth::scoped::{ScopedRoute, Target},
-        middleware::{
-            memory::{hold_until_sent, with_head},
-            request::counted,
-        },
+        middleware::{memory::hold_until_sent, request::counted},
         options::tokens::{check_name as check_token_name, hash as token_hash},
     };
 }

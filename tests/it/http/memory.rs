@@ -4,7 +4,7 @@ use super::Shop;
 use axum::{
     Router,
     body::{Body, to_bytes},
-    http::Request,
+    http::{Request, Version},
     response::Response,
 };
 use bytesize::ByteSize;
@@ -93,5 +93,24 @@ async fn write_whose_response_finds_no_room_has_an_unknown_outcome() {
     let number = responses.len();
     drop(responses);
     assert_eq!(shop.get(&path).await_answer().await.is(200).body["number"], number);
+    shop.stop().await;
+}
+
+#[tokio::test]
+async fn unread_responses_over_http2_are_limited_and_their_refusal_has_no_body() {
+    let shop = Shop::start(1).await;
+    let send = async || {
+        let request = Request::get("/nowhere").version(Version::HTTP_2).header("x-large", "x".repeat(60_000));
+        shop.routers[0].clone().oneshot(request.body(Body::empty()).expect("a request")).await.expect("infallible")
+    };
+    let mut responses = Vec::new();
+    for _ in 0..600 {
+        responses.push(send().await);
+    }
+    let refusal = responses.pop().expect("there are some");
+    assert_eq!((responses[0].status().as_u16(), refusal.status().as_u16()), (404, 503));
+    assert_eq!(to_bytes(refusal.into_body(), usize::MAX).await.expect("a body"), "");
+    drop(responses);
+    assert_eq!(send().await.status(), 404);
     shop.stop().await;
 }

@@ -10,7 +10,6 @@
 //! REFUSED-MEANS-UNCHANGED: a write has taken effect when its response exists, so that is never replaced by a refusal.
 
 use crate::api::{
-    body,
     memory::{Memory, WAIT_MAX, full},
     problem::{Code, Problem, RawMember},
 };
@@ -45,7 +44,7 @@ const SHORT_DETAIL_BYTES: usize = 1024;
 
 /// The accounts of a response, as its extension. [`hold_until_sent`] moves them into its body.
 #[derive(Debug, Clone, Default)]
-pub struct Held {
+struct Held {
     work: Option<Account>,
     _head: Option<Account>,
 }
@@ -57,13 +56,6 @@ pub fn answer<F: Future<Output = Response> + Send + 'static>(
     next: &mut Route,
     call: fn(&mut Route, Request) -> F,
 ) -> impl Future<Output = Response> + use<F> {
-    let head = match memory.take_head(&request) {
-        Ok(head) => head,
-        Err(full) => {
-            body::discard(request.into_body());
-            return Either::Right(ready(full.into_response()).boxed());
-        }
-    };
     let is_read = request.method().is_safe();
     let account = memory.account(is_read);
     let sending = Sending::of(&request);
@@ -71,17 +63,20 @@ pub fn answer<F: Future<Output = Response> + Send + 'static>(
     let again = can_repeat.then(|| {
         Box::new(Read { request: copy(&request), next: next.clone(), memory: memory.clone(), began: Instant::now() })
     });
-    Either::Left(account.clone().during(call(next, request)).then(move |response| {
+    account.clone().during(call(next, request)).then(move |response| {
         match (counted(response, account, sending), again) {
-            (Some(response), _) => Either::Left(ready(with_head(response, head))),
-            (None, Some(read)) => Either::Right(read.repeat(call).map(|response| with_head(response, head)).boxed()),
+            (Some(response), _) => Either::Left(ready(response)),
+            (None, Some(read)) => Either::Right(read.repeat(call).boxed()),
             (None, None) => Either::Left(ready(full().into_response())),
         }
-    }))
+    })
 }
 
-/// Keeps the memory of a response counted until all its bytes are dropped. Call it when the body is final.
-pub fn hold_until_sent(response: &mut Response) {
+/// Keeps the memory of a response and of its request's `head` counted until all bytes of the body are dropped.
+pub fn hold_until_sent(response: &mut Response, head: Option<Account>) {
+    if head.is_some() {
+        response.extensions_mut().get_or_insert_default::<Held>()._head = head;
+    }
     if let Some(held) = response.extensions().get::<Held>().cloned() {
         let body = std::mem::take(response.body_mut());
         let is_stream = body.size_hint().exact().is_none();
@@ -89,12 +84,10 @@ pub fn hold_until_sent(response: &mut Response) {
     }
 }
 
-/// Adds the account of a request's head to its response.
-pub fn with_head(mut response: Response, head: Option<Account>) -> Response {
-    if head.is_some() {
-        response.extensions_mut().get_or_insert_default::<Held>()._head = head;
-    }
-    response
+/// A body would keep a refused request of HTTP/2 in memory for as long as its client reads nothing.
+pub fn remove_body(refusal: &mut Response) {
+    refusal.headers_mut().remove(header::CONTENT_TYPE);
+    *refusal.body_mut() = Body::empty();
 }
 
 /// A read that can be repeated.

@@ -16,8 +16,8 @@ use super::{
 };
 use crate::{
     api::{
-        body::Memory,
         headers::{IDEMPOTENCY_KEY, REQUEST_ID, TRACE_ID, Trace, traceparent},
+        memory::{Memory, full},
         problem::{Code, MEDIA_TYPE, Problem, RawMember, body_text},
     },
     auth::{
@@ -219,9 +219,12 @@ fn wrap(
     let has_key = request.headers().contains_key(IDEMPOTENCY_KEY);
 
     let cors = Cors::of(&gate.trusted, &request);
+    let head = gate.memory.take_head(&request).ok();
     let begin = || {
-        // Before the access check: a browser asks without a token whether it may send one.
-        if cors.as_ref().is_some_and(|cors| cors.is_preflight) {
+        if head.is_none() {
+            Either::Right(ready(full().into_response()).boxed())
+        } else if cors.as_ref().is_some_and(|cors| cors.is_preflight) {
+            // Before the access check: a browser asks without a token whether it may send one.
             Either::Right(ready(StatusCode::NO_CONTENT.into_response()).boxed())
         } else if gate.guard.is_some() || audit::needs_line_without_token(&request) {
             Either::Right(gate.clone().answer_guarded(request, next.clone()))
@@ -247,7 +250,10 @@ fn wrap(
             cors.add_to(&mut response);
         }
         render_problem(&mut response, &trace, has_key);
-        memory::hold_until_sent(&mut response);
+        match head {
+            Some(head) => memory::hold_until_sent(&mut response, head),
+            None => memory::remove_body(&mut response),
+        }
         let headers = response.headers_mut();
         headers.insert(REQUEST_ID, trace.request_id.clone());
         if let Ok(trace_id) = HeaderValue::from_str(&trace.trace_id) {
