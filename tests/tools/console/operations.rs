@@ -99,8 +99,8 @@ async fn supervision_shows_hosted_actors_consumers_and_failed_entities() {
     browser.read("No entity, hosted actor or consumer has failed.").await;
 
     cluster.set_feed(FeedSettings::new(["divider"])).await.expect("the feed is on");
-    cluster.entity::<Divider>("good").ask(2).await.expect("it divides");
-    cluster.entity::<Divider>("bad").ask(0).await.expect_err("it panics");
+    cluster.entity::<Divider>("good").ask(2_u64).await.expect("it divides");
+    cluster.entity::<Divider>("bad").ask(0_u64).await.expect_err("it panics");
     cluster.actor::<Printer>("hall").ask(()).await.expect_err("it fails");
     browser.evaluate("frame.page.every_ms = 100; soon(); 1").await;
     for (key, text) in [
