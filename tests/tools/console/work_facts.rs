@@ -42,7 +42,8 @@ async fn task_of_a_workflow_links_to_it_and_is_neither_retried_nor_deleted() {
     let child = json!({"op": "child", "name": "label", "task": {"queue": "mail", "payload": 1}});
     work(node, "fulfil", json!([child]), json!("park")).await;
     let of_workflow = fail_next(node, "mail", "web-1").await;
-    let refusal = node.post(&format!("/v1/tasks/{of_workflow}/retry"), &json!({}), &[]).await.text().to_owned();
+    let answer = node.post(&format!("/v1/tasks/{of_workflow}/retry"), &json!({}), &[]).await;
+    let refusal = answer.text();
     assert!(refusal.contains("the run w:fulfil:ord:1") && !refusal.contains("dead letter"), "{refusal}");
 
     let mut browser = Browser::open(&node.url).await;
