@@ -5,10 +5,7 @@ use crate::{
     browser::Browser,
     harness::{Cluster, Node, PATIENCE, turn, wait_until},
 };
-use axum::{
-    Json, Router,
-    http::{Method, StatusCode},
-};
+use axum::{Json, Router, http::StatusCode};
 use parking_lot::Mutex;
 use quorate_shop::order::number;
 use serde_json::{Value, json};
@@ -96,6 +93,13 @@ async fn invoices_show_only_the_credits_and_refunds_that_were_made() {
     browser.read_in(ITEMS, "Total €101.00 Net paid €0.00 Due €0.00").await;
     browser.read_in("[data-key=Details]", "Payment Not charged").await;
 
+    node.put("/v1/inventory/vase", &json!({"on_hand": 0, "backorder_limit": 5})).await;
+    let waiting = json!({"customer_id": "ada", "currency": "EUR", "payment": "external", "backorder": true,
+        "items": [{"sku": "vase", "quantity": 1, "unit_price": 900}]});
+    let waiting = node.post("/v1/orders", &waiting, &[("idempotency-key", "waiting")]).await.json();
+    browser.visit(&format!("orders/{}", waiting["id"].as_str().expect("an id"))).await;
+    browser.read_in(ITEMS, "Due once confirmed €9.00").await;
+
     let unpaid = place(node, invoice()).await;
     act(node, &unpaid, "fulfillments", json!({})).await;
     act(node, &unpaid, "returns", json!({"items": [{"sku": "mug", "quantity": 1}]})).await;
@@ -154,6 +158,11 @@ async fn order_that_is_cancelled_during_a_bank_debit_shows_money_only_once_it_ha
         browser.read_in(ITEMS, sums).await;
         browser.wait("!says('not decided yet') && document.querySelector('dialog') === null").await;
     }
+
+    answer.lock().1 = "requires_action";
+    browser.visit(&format!("orders/{}", place(node, json!({"payment_method": "pm_1"})).await)).await;
+    browser.press("Cancel order").await;
+    browser.read_in("dialog", "If the customer has paid already, they get €25.00 back").await;
     close(browser).await;
 }
 
@@ -181,6 +190,19 @@ async fn payments_say_that_a_refund_failed_only_until_it_is_made() {
         browser.read_in(&row, &format!("Captured €25.00 {amount}")).await;
     }
 
+    // The gateway is not asked again for money that staff have paid back.
+    let id = place(node, json!({"payment_method": "pm_1"})).await;
+    answer.lock().1 = "failed";
+    act(node, &id, "refunds", euros(500)).await;
+    act(node, &id, "resolve", json!({"action": "refunded_outside"})).await;
+    browser.visit(&format!("orders/{id}")).await;
+    browser.read_in(TIMELINE, "Refund paid").await;
+    assert_lacks(&mut browser, TIMELINE, "tried again").await;
+    browser.press("Partially refunded").await;
+    browser.read_in("[data-key=Refunds]", "Paid back outside the gateway Succeeded €5.00").await;
+    assert_lacks(&mut browser, "#beside", "failed").await;
+
+    answer.lock().1 = "succeeded";
     let mut standalone = euros(2500);
     standalone["payment_method"] = "pm_1".into();
     standalone["capture"] = true.into();
@@ -219,57 +241,5 @@ async fn refund_without_an_answer_is_one_case_and_none_after_it_has_recovered() 
     reaches(node, &format!("/v1/orders/{id}"), "/refunded/amount", json!(500)).await;
     browser.visit("attention").await;
     browser.read("Nothing to do").await;
-    close(browser).await;
-}
-
-#[tokio::test]
-async fn order_with_hundreds_of_lines_is_cancelled_shipped_and_returned() {
-    let _turn = turn().await;
-    let (cluster, mut browser) = shop().await;
-    let node = cluster.node(0);
-    let line = |at| json!({"sku": format!("part-{at:03}"), "quantity": 2, "unit_price": 100, "stocked": false});
-    let id = place(node, json!({"items": (0..600).map(line).collect::<Value>()})).await;
-    browser.visit(&format!("orders/{id}")).await;
-    assert_eq!(browser.evaluate("document.querySelectorAll('[data-key=Items] tbody tr').length").await, 600);
-
-    browser.press("Cancel items").await;
-    browser.fill("part-599", "2").await;
-    confirm(&mut browser, "Cancel and refund €2.00").await;
-    browser.press("Ship").await;
-    browser.fill("part-300", "1").await;
-    browser.read_in("dialog", "1,197 items will be marked as shipped. 1 item will be left to ship.").await;
-    browser.wait("named('button', 'Mark as shipped').getBoundingClientRect().bottom < innerHeight").await;
-    confirm(&mut browser, "Mark as shipped").await;
-    browser.read_in("[data-key=Parcels]", "2 × part-002 and 596 more lines").await;
-    assert_lacks(&mut browser, "[data-key=Parcels]", "part-598").await;
-
-    browser.press("Return and refund").await;
-    browser.press("All").await;
-    confirm(&mut browser, "Return and refund €1,197.00").await;
-    browser.read_in(ITEMS, "Total €1,200.00 Paid €1,200.00 Refunded -€1,199.00 Net paid €1.00").await;
-    close(browser).await;
-}
-
-#[tokio::test]
-async fn address_keeps_the_field_that_a_colleague_has_changed() {
-    let _turn = turn().await;
-    let (cluster, mut browser) = shop().await;
-    let node = cluster.node(0);
-    let address = |street: &str| json!({"shipping_address": {"line1": street, "city": "London", "country": "GB"}});
-    let id = place(node, address("1 Old Street")).await;
-    let path = format!("/v1/orders/{id}");
-    browser.visit(&format!("orders/{id}")).await;
-    browser.press("Correct the shipping address").await;
-    browser.read_in("dialog", &format!("Order {} of ada", number(&id))).await;
-    browser.fill("Phone (optional)", "020 7946").await;
-
-    let corrected = node.client().send(Method::PATCH, &path, &[], Some(address("2 New Street").to_string())).await;
-    assert!(corrected.expect("an answer").is_success());
-    browser.press("Save").await;
-    browser.read_in("dialog", "It has changed meanwhile").await;
-    browser.read_in("dialog", "will be: 2 New Street, London, GB, 020 7946").await;
-    confirm(&mut browser, "Save").await;
-    let saved = node.http_get(&path).await.json()["shipping_address"].clone();
-    assert_eq!((&saved["line1"], &saved["phone"]), (&json!("2 New Street"), &json!("020 7946")));
     close(browser).await;
 }

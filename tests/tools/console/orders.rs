@@ -1,5 +1,7 @@
 //! The pages of orders and payments, and the dialogs that move money.
 
+mod dialogs;
+
 use crate::{
     browser::Browser,
     harness::{Cluster, Node, turn},

@@ -64,7 +64,7 @@ function parcelCard(order) {
 }
 
 function paymentText({ payment_status, reason, actions }, payment) {
-  if (payment_status === "pending" && reason !== undefined) return "Not charged";
+  if (payment_status === "voided" || (payment_status === "pending" && reason !== undefined)) return "Not charged";
   if (payment_status === "reversing" && payment?.in_progress === "authorize") return "Not decided yet";
   // The server offers this action only if it knows that the refund has failed.
   if (payment_status === "unknown" && actions?.includes("refunded_outside")) return "Refund not made";
