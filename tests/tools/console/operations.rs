@@ -96,7 +96,7 @@ async fn supervision_shows_hosted_actors_consumers_and_failed_entities() {
     let builder = builder.consumer("search", ["divider"], |_, _| std::future::ready(Err("the index is down")));
     let cluster = builder.start().await.expect("it starts");
     let mut browser = open(&cluster, "supervision").await;
-    browser.read("No entity, hosted actor or consumer has failed.").await;
+    browser.read("the feed is off").await;
 
     cluster.set_feed(FeedSettings::new(["divider"])).await.expect("the feed is on");
     cluster.entity::<Divider>("good").ask(2_u64).await.expect("it divides");
