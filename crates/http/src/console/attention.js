@@ -1,6 +1,6 @@
 // Everything that makes no progress without a person. Its page comes first in the navigation, with the number of cases.
 
-/* global addPage, ask, attempt, call, card, changeButton, count, draw, frame, h, link, nodes, of, patch, sentences */
+/* global addPage, ask, attempt, call, card, changeButton, count, draw, frame, h, link, nodes, of, patch */
 /* global moreCases, quickButton, readList, table, time, words */
 /* exported addConcern, attention, CERTIFICATES, countCases, isDown, isUp, LIST_MAX, oldest, openLink, quoted, retryButton */
 
@@ -45,7 +45,7 @@ const attention = {
     return [
       concerns.map((concern, at) => found[at].value?.length > 0 && showConcern(concern, found[at].value)),
       failed.length > 0 && card("Not checked", table("Lists that could not be read", failed, ({ name }) => name,
-        [["What", ({ name }) => name], ["Why", ({ error }) => h("span", { class: "bad" }, sentences(error.message)), "wide"]])),
+        [["What", ({ name }) => name], ["Why", ({ error }) => h("span", { class: "bad" }, error.message), "wide"]])),
       fine.length > 0 && card(fine.length === concerns.length ? "Nothing to do" : "In order",
         h("ul", { class: "stack tight" }, fine.map((concern) => h("li", {}, h("span", { class: "good" }, "✓ "), concern.none)))),
     ];

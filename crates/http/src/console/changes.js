@@ -1,6 +1,6 @@
 // Changes. Each has one idempotency key, which it keeps until its outcome is certain. No later change gets that key.
 
-/* global ask, button, call, h, may, notify, of, refresh, Refused, sentences, takeConfirmedDialog */
+/* global ask, button, call, h, may, notify, of, refresh, Refused, takeConfirmedDialog */
 /* exported changeButton, newKey, quickButton */
 
 /** With these statuses, a node judges the request itself. It would have replayed an attempt that had taken effect. */
@@ -90,7 +90,7 @@ const askInNewDialog = (subject, text) => new Promise((resolve) => ask({
 /** The notice stays above every page until the user answers it. */
 function askInNotice(name, text) {
   const { promise, resolve } = Promise.withResolvers();
-  const notice = h("div", { class: "notice warn" }, h("p", {}, h("strong", {}, sentences(name)), " ", text),
+  const notice = h("div", { class: "notice warn" }, h("p", {}, h("strong", {}, name), " – ", text),
     h("div", { class: "actions" }, button("Confirm again", () => resolve(true)), button("Dismiss", () => resolve(false))));
   of("doubts").append(notice);
   return promise.finally(() => notice.remove());

@@ -163,8 +163,8 @@ class Dialog {
     try {
       await this.#act();
     } catch (error) {
-      if (this.isOpen) this.warn(sentences(error.message));
-      else notify(sentences(this.name, error.message));
+      if (this.isOpen) this.warn(error.message);
+      else notify(`${this.name} – ${error.message}`);
     }
     this.#fields.inert = false;
     if (confirmedDialog === this) confirmedDialog = null;

@@ -108,7 +108,7 @@ const card = (title, ...children) =>
   h("section", { class: "card", "data-key": title }, h("h2", {}, title), ...children);
 const badge = (text, tone = "") => h("span", { class: `badge ${tone}` }, text);
 const empty = (text, hint = null) => h("div", { class: "empty" }, h("p", {}, text), hint && h("p", { class: "quiet" }, hint));
-const problem = (error) => h("p", { class: "notice bad", role: "alert" }, sentences(error.message));
+const problem = (error) => h("p", { class: "notice bad", role: "alert" }, error.message);
 const facts = (entries) =>
   h("dl", { class: "facts" }, entries.filter(Boolean).map(([term, value, tone]) =>
     h("div", { "data-key": term }, h("dt", {}, term), h("dd", { class: tone ?? null }, value ?? "–"))));
