@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, ClassVar
 
@@ -19,6 +20,12 @@ class QuorateError(Exception):
 
     idempotency_key: str | None = None
     """The key of the write that failed. Repeat the call with it, and the write takes effect only once."""
+
+    stored_ids: Sequence[str] = ()
+    """The ids of the documents that `put_many` had stored before the request that failed."""
+
+    document_id: str | None = None
+    """The id of the document that `put_many` could not store, because it is too large or invalid."""
 
 
 class NodesUnreachableError(QuorateError, ConnectionError):

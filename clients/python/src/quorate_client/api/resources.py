@@ -11,15 +11,11 @@ from typing_extensions import TypedDict, Unpack
 
 from ..errors import VersionMismatchError
 from ..transport.http import conditions
-from ..transport.outcome import Write
 from ..types import DocumentInfo, Json, Page, QueueInfo, ScheduleInfo, TaskInfo, TaskStatus
 from ..values.spans import Span, span_text
+from .document_batches import put_in_batches
 from .document_json import document_json
 from .modes import M, Request, Resource
-
-BATCH_DOCUMENTS = 500
-BATCH_BYTES = 512 << 10
-"""A request of `put_many` ends when it has so many documents, or so many bytes."""
 
 
 class Tasks(Resource[M]):
@@ -222,17 +218,11 @@ class Documents(Resource[M]):
 
     @Request
     async def put_many(self, collection: str, documents: Mapping[str, Json]) -> None:
-        """Creates or replaces documents by their ids, in few requests. After an error, some of them may be stored."""
-        path, entries, size = f"/v1/documents/{quote(collection, safe='')}", [], 0
-        with Write(None) as write:
-            for number, (document_id, document) in enumerate(documents.items(), 1):
-                entries.append(document_json({"id": document_id, "document": document}))
-                size += len(entries[-1])
-                if len(entries) == BATCH_DOCUMENTS or size >= BATCH_BYTES or number == len(documents):
-                    content = b'{"documents":[%s]}' % b",".join(entries)
-                    await self._caller.request("PATCH", path, content=content, headers=conditions(), in_parts=True)
-                    write.took_effect()
-                    entries, size = [], 0
+        """Creates or replaces documents by their ids, in their order and in few requests.
+
+        An error has `stored_ids`. If one document is too large or invalid, it also has its `document_id`.
+        """
+        await put_in_batches(self._caller, f"/v1/documents/{quote(collection, safe='')}", documents)
 
     @Request
     async def delete(
