@@ -30,9 +30,12 @@ pub struct Options {
     /// The time that a client has to send a file to import, counted from the end of the headers.
     #[serde(with = "humantime_serde")]
     pub import_read_timeout: Duration,
-    /// The time that a client has to send the headers of a request, counted from the start of the connection or from
-    /// the previous response. An idle connection is therefore closed after this time. The same limit applies to the TLS
-    /// handshake.
+    /// The node closes a connection that has had no request for this long, or for `header_read_timeout` if that is
+    /// longer. Keep this time above the idle timeout of your load balancer. See docs/reference/limits.md#http.
+    #[serde(with = "humantime_serde")]
+    pub idle_timeout: Duration,
+    /// The time that an HTTP/1 client has to send the headers of a request, counted from their first byte. The same
+    /// limit applies to the TLS handshake.
     #[serde(with = "humantime_serde")]
     pub header_read_timeout: Duration,
     /// The node closes a connection if the client reads nothing of a waiting response for this long.
@@ -91,6 +94,7 @@ impl Default for Options {
             body_read_timeout: Duration::from_secs(30),
             import_bytes_max: ByteSize::mib(64),
             import_read_timeout: Duration::from_secs(300),
+            idle_timeout: Duration::from_secs(120),
             header_read_timeout: Duration::from_secs(30),
             send_timeout: Duration::from_secs(30),
             connections_max: 10_000,
