@@ -64,9 +64,24 @@ impl Limits {
         }
     }
 
-    /// Stops at the limit, so a small body cannot cause much work.
+    /// Measures the body first, so that one above the limit gets 413 however little memory is free.
     async fn decompress(&self, compressed: &[u8]) -> Result<Bytes, Problem> {
-        let mut collected = self.nothing()?;
+        let length = self.inflate(compressed, |_| {}).await?;
+        // The compressed bytes are released afterwards, so only the growth has to leave as much memory free. Otherwise a
+        // body near the limit would never fit.
+        let growth = length.saturating_sub(compressed.len());
+        let mut memory = self.memory.take(0)?;
+        self.memory.take_more(&mut memory, growth)?;
+        memory.merge(self.memory.take(length - growth)?);
+        let mut bytes = Vec::with_capacity(length);
+        self.inflate(compressed, |part| bytes.extend_from_slice(part)).await?;
+        Ok(Bytes::from_owner(Whole { bytes, _memory: memory }))
+    }
+
+    /// Passes on the decompressed parts, and returns their total length. Stops at the limit, so a small body cannot cause
+    /// much work.
+    async fn inflate(&self, compressed: &[u8], mut on_part: impl FnMut(&[u8])) -> Result<usize, Problem> {
+        let mut total = 0;
         let mut decoder = MultiGzDecoder::new(compressed);
         let mut part = vec![0; PART_BYTES];
         loop {
@@ -74,8 +89,12 @@ impl Limits {
             match read
                 .map_err(|error| Problem::new(Code::BadRequest, format!("the body is not valid gzip: {error}")))?
             {
-                0 => return Ok(collected.join()),
-                length => self.add(&mut collected, &part[..length])?,
+                0 => return Ok(total),
+                length if total + length > self.body_bytes_max => return Err(self.too_large()),
+                length => {
+                    total += length;
+                    on_part(&part[..length]);
+                }
             }
             // A large body must not hold up the other tasks of this thread.
             tokio::task::yield_now().await;
