@@ -60,6 +60,9 @@ fn generate_services(descriptors: &Path) -> Result<(), Box<dyn Error>> {
             if !with.is_empty() {
                 config.field_attribute(&path, format!("#[serde(with = \"crate::json::{with}\")]"));
             }
+            if matches!(field.r#type().as_str_name(), "TYPE_DOUBLE" | "TYPE_FLOAT") {
+                config.field_attribute(&path, "#[serde(serialize_with = \"crate::json::finite\")]");
+            }
             if !REQUIRED_FIELDS.contains(&(message.name(), field.name())) {
                 config.field_attribute(&path, "#[serde(skip_serializing_if = \"crate::json::is_default\")]");
             }

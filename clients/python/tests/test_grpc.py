@@ -94,6 +94,16 @@ def test_a_task_lives_its_life(channel: grpc.Channel, generated: SimpleNamespace
     assert code_of(error) == (grpc.StatusCode.FAILED_PRECONDITION, "lease-lost")
 
 
+@pytest.mark.parametrize("rate", ["nan", "inf", "-inf", "-1", "-0.0"])
+def test_a_rate_must_be_a_positive_number(channel: grpc.Channel, generated: SimpleNamespace, rate: str) -> None:
+    pb, tasks = generated.tasks_pb2, generated.tasks_pb2_grpc.TaskServiceStub(channel)
+    tasks.PutQueue(pb.PutQueueRequest(queue="grpc-rate", rate_per_second=2.5))
+    with pytest.raises(grpc.RpcError, match="rate_per_second: must be") as error:
+        tasks.PutQueue(pb.PutQueueRequest(queue="grpc-rate", rate_per_second=float(rate)))
+    assert code_of(error) == (grpc.StatusCode.INVALID_ARGUMENT, "validation-failed")
+    assert tasks.GetQueue(pb.GetQueueRequest(queue="grpc-rate")).rate_per_second == 2.5
+
+
 def test_a_queue_is_configured_seen_and_swept(channel: grpc.Channel, generated: SimpleNamespace) -> None:
     pb, tasks = generated.tasks_pb2, generated.tasks_pb2_grpc.TaskServiceStub(channel)
     name = {"queue": "grpc-queue"}

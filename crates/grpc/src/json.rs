@@ -14,6 +14,14 @@ pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
+/// Refuses NaN and infinity. JSON would have `null` for them, which a route takes as a field that is not set.
+pub fn finite<T: Copy + Into<Option<f64>>, S: Serializer>(number: &T, serializer: S) -> Result<S::Ok, S::Error> {
+    match (*number).into() {
+        Some(number) if !number.is_finite() => Err(S::Error::custom(format!("must be a finite number, is {number}"))),
+        number => number.serialize(serializer),
+    }
+}
+
 pub mod duration {
     use super::*;
     use prost_types::Duration;
