@@ -15,6 +15,7 @@ mod grow;
 mod metrics;
 mod purge;
 mod quorum;
+mod refusals;
 mod resources;
 #[path = "../support/rust/mod.rs"]
 mod support;

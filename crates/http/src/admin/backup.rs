@@ -117,8 +117,9 @@ pub async fn restore(
     conditions.refuse_version("a backup has no version")?;
     is_binary(request.headers())?;
     let mut body = Incoming::of(request.into_body(), &api.options);
-    // Memory for the current section. The whole file is never in memory.
-    let _memory = match api.body_memory.take(SECTION_BYTES_MAX) {
+    // Memory for the current section. The whole file is never in memory. A restore must also fit into a small budget.
+    let half_of_budget = usize::try_from(api.options.body_memory_max.as_u64() / 2).unwrap_or(usize::MAX);
+    let _memory = match api.body_memory.take(SECTION_BYTES_MAX.min(half_of_budget)) {
         Ok(memory) => memory,
         Err(full) => {
             discard(body.body);

@@ -172,10 +172,38 @@ fn explain(mut problem: Problem) -> Problem {
 mod tests {
     use super::*;
     use bytesize::ByteSize;
+    use flate2::{Compression, write::GzEncoder};
     use futures::FutureExt;
+    use std::io::Write;
 
     fn file(bytes: usize) -> Request {
         Request::new(vec![b'x'; bytes].into())
+    }
+
+    /// A file in gzip. Its first `random` bytes do not shrink.
+    fn compressed_file(bytes: usize, random: usize) -> Request {
+        let mut content = vec![b'x'; bytes];
+        blake3::Hasher::new().finalize_xof().fill(&mut content[..random]);
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
+        encoder.write_all(&content).expect("in memory");
+        let request = Request::post("/").header(header::CONTENT_ENCODING, "gzip");
+        request.body(encoder.finish().expect("in memory").into()).expect("a request")
+    }
+
+    #[tokio::test]
+    async fn a_compressed_file_is_refused_for_now_only_if_it_can_fit_later() {
+        const LIMIT: usize = 100_000;
+        let imports = Imports::of(&Options { import_bytes_max: ByteSize::b(LIMIT as u64), ..Options::default() });
+        let refusal = async |bytes, random| imports.receive(compressed_file(bytes, random)).await.expect_err("refused");
+        for random in [0, LIMIT / 2, LIMIT - 1000] {
+            let largest = imports.receive(compressed_file(LIMIT, random)).await.expect("as large as allowed");
+            assert_eq!(largest.bytes.len(), LIMIT);
+            drop(largest);
+            assert_eq!(refusal(LIMIT + 1, random).await.code, Code::PayloadTooLarge, "{random}");
+        }
+        let _other = imports.receive(file(LIMIT)).await.expect("as large as allowed");
+        assert_eq!(refusal(LIMIT, 0).await.code, Code::BodyMemoryFull);
+        assert_eq!(refusal(LIMIT + 1, 0).await.code, Code::PayloadTooLarge);
     }
 
     #[tokio::test]
