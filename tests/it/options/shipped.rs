@@ -7,6 +7,7 @@ use std::time::Duration;
 
 const HAPROXY: &str = include_str!("../../../cluster-config/haproxy.cfg");
 const MANIFEST: &str = include_str!("../../../cluster-config/kubernetes.yaml");
+const PYTHON_POOL: &str = include_str!("../../../clients/python/src/quorate_client/transport/direct.py");
 const LEASE_ROUTE: &str = include_str!("../../../crates/work/src/api/long_poll.rs");
 
 #[test]
@@ -23,6 +24,20 @@ fn haproxy_waits_longer_than_a_node_is_silent() {
         for (what, silence) in silences {
             assert!(timeout > silence, "`timeout {side}` is {timeout:?}, but {what} can be silent for {silence:?}");
         }
+    }
+}
+
+/// The side that sends requests must close an idle connection first. Otherwise a request can meet the close.
+#[test]
+fn each_sender_closes_an_idle_connection_before_its_receiver() {
+    let node = Options::default().idle_timeout;
+    let from_clients = seconds_after(HAPROXY, "\n    timeout client ", 's');
+    let to_nodes = seconds_after(HAPROXY, "\n    timeout server ", 's');
+    let python = seconds_after(PYTHON_POOL, "\nIDLE_SECONDS = ", '.');
+    let cloud_balancer = Duration::from_secs(60);
+    assert!(to_nodes < node, "HAProxy keeps a connection for {to_nodes:?}, and a node for {node:?}");
+    for sender in [python, cloud_balancer] {
+        assert!(sender < node.min(from_clients), "{sender:?} is not below {node:?} and {from_clients:?}");
     }
 }
 

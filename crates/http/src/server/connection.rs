@@ -6,6 +6,7 @@
 
 use super::{
     connection_limit::{InProgress, Slot},
+    head_timer::HeadTimer,
     listener::{CompressedBody, Routes},
     refuse::Refusal,
     tls::Tls,
@@ -33,7 +34,7 @@ use std::{
     task::{Context, Poll},
     time::Duration,
 };
-use tokio::net::TcpStream;
+use tokio::{net::TcpStream, time::timeout};
 use tokio_io_timeout::TimeoutStream;
 use tokio_rustls::server::TlsStream;
 use tokio_util::{either::Either, sync::CancellationToken};
@@ -42,7 +43,7 @@ use tokio_util::{either::Either, sync::CancellationToken};
 const HEAD_BYTES_MAX: u32 = 64 * 1024;
 /// Maximum number of requests in progress on a connection with HTTP/2. Clients keep further ones back.
 const STREAMS_MAX: u32 = 256;
-/// Time after which an HTTP/2 client that sends nothing is asked whether it is still there, and its time to answer.
+/// Time after which an HTTP/2 client that sends nothing is asked whether it is still there.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 
 type Unencrypted = Pin<Box<TimeoutStream<TcpStream>>>;
@@ -63,6 +64,7 @@ pub(super) struct Rules {
     http1: http1::Builder,
     http2: http2::Builder<TokioExecutor>,
     tls: Option<Tls>,
+    idle_timeout: Duration,
     header_read_timeout: Duration,
     send_timeout: Duration,
 }
@@ -70,18 +72,26 @@ pub(super) struct Rules {
 impl Rules {
     pub fn of(options: &Options, tls: Option<Tls>) -> Self {
         let (header_read_timeout, send_timeout) = (options.header_read_timeout, options.send_timeout);
+        let idle_timeout = options.idle_timeout.max(header_read_timeout);
         let mut http1 = http1::Builder::new();
-        http1.timer(TokioTimer::new()).header_read_timeout(header_read_timeout).max_buf_size(HEAD_BYTES_MAX as usize);
+        http1
+            .timer(TokioTimer::new())
+            // A `HeadTimer` shortens it when a head begins.
+            .header_read_timeout(idle_timeout)
+            .max_header_size(HEAD_BYTES_MAX as usize)
+            .max_buf_size(HEAD_BYTES_MAX as usize);
         let mut http2 = http2::Builder::new(TokioExecutor::new());
         http2
             .timer(TokioTimer::new())
             .max_concurrent_streams(STREAMS_MAX)
-            .max_header_list_size(HEAD_BYTES_MAX)
+            // hyper refuses a head of exactly this size.
+            .max_header_list_size(HEAD_BYTES_MAX + 1)
             .initial_stream_window_size(HEAD_BYTES_MAX)
             .initial_connection_window_size(HEAD_BYTES_MAX)
             .keep_alive_interval(PING_INTERVAL)
-            .keep_alive_timeout(PING_INTERVAL);
-        Self { http1, http2, tls, header_read_timeout, send_timeout }
+            // Many clients read nothing while their connection is idle, so they answer only with their next request.
+            .keep_alive_timeout(idle_timeout);
+        Self { http1, http2, tls, idle_timeout, header_read_timeout, send_timeout }
     }
 
     /// Tells the client that there are too many connections. The caller sets the deadline.
@@ -93,7 +103,7 @@ impl Rules {
 
     /// Serves one connection.
     pub async fn serve(
-        self,
+        mut self,
         stream: TimeoutStream<TcpStream>,
         routes: Routes,
         draining: Draining,
@@ -104,15 +114,13 @@ impl Rules {
         let begun = tokio::select! {
             // A request that has arrived is served.
             biased;
-            begun = tokio::time::timeout(self.header_read_timeout, self.begin(stream)) => begun,
+            begun = self.begin(stream) => begun,
             () = slot.closing() => return,
         };
         let (stream, protocol) = match begun {
-            Ok(Ok(begun)) => begun,
-            // The client has gone, or does not accept the certificate.
-            Ok(Err(error)) => return tracing::debug!(%error, "connection ended before a request"),
-            // The client has sent nothing in time, or only a part of the handshake.
-            Err(_) => return,
+            Ok(begun) => begun,
+            // The client has gone, is too slow, or does not accept the certificate.
+            Err(error) => return tracing::debug!(%error, "connection ended before a request"),
         };
         let service = service_fn(|mut request: Request<Incoming>| {
             request.extensions_mut().insert(draining.clone());
@@ -127,7 +135,9 @@ impl Rules {
         });
         let ended = match protocol {
             Protocol::Http1 => {
-                let (lender, stream) = upgraded::lend(stream);
+                let timer = HeadTimer::new(self.header_read_timeout);
+                self.http1.timer(timer.clone());
+                let (lender, stream) = upgraded::lend(stream, timer);
                 let service = service_fn(|request| service.call(request).map_ok(|answer| lender.watch(answer)));
                 let ended = self.serve_http1(stream, service, &slot).await;
                 lender.until_returned(&slot).await;
@@ -144,7 +154,8 @@ impl Rules {
     /// Waits for the first bytes, and performs the TLS handshake.
     async fn begin(&self, stream: TimeoutStream<TcpStream>) -> io::Result<(Stream, Protocol)> {
         let mut first = [0; 3];
-        stream.get_ref().peek(&mut first).await?;
+        // Load balancers open connections before they need them.
+        timeout(self.idle_timeout, stream.get_ref().peek(&mut first)).await??;
         // HTTP/2 begins with this, and no request of HTTP/1 does.
         let is_http2 = &first == b"PRI";
         let stream = Box::pin(stream);
@@ -153,7 +164,7 @@ impl Rules {
             // HTTP begins with a letter, TLS does not.
             Some(_) if first[0].is_ascii_alphabetic() => return Ok((Either::Left(stream), Protocol::NotTls)),
             Some(tls) => {
-                let (stream, is_http2) = Box::pin(tls.accept(stream)).await?;
+                let (stream, is_http2) = Box::pin(timeout(self.header_read_timeout, tls.accept(stream))).await??;
                 (Either::Right(Box::new(stream)), is_http2)
             }
         };
@@ -197,6 +208,7 @@ impl Rules {
         let mut connection = pin!(self.http2.serve_connection(TokioIo::new(stream), service));
         let (mut is_leaving, mut is_closing) = (false, false);
         loop {
+            let idle_timeout = if is_leaving { self.header_read_timeout } else { self.idle_timeout };
             tokio::select! {
                 biased;
                 ended = connection.as_mut() => return ended,
@@ -208,7 +220,7 @@ impl Rules {
                     }
                     is_closing = true;
                 }
-                () = slot.client_is_silent(self.header_read_timeout, self.send_timeout) => {
+                () = slot.client_is_silent(idle_timeout, self.send_timeout) => {
                     if is_leaving || !slot.is_idle() {
                         return Ok(());
                     }

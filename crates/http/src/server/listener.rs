@@ -2,9 +2,9 @@
 //!
 //! Large responses are compressed for clients that accept it.
 //!
-//! The header timeout ends a client that sends its request head too slowly, the body timeout of
-//! [`crate::body`] one that sends its body too slowly, and the send timeout one that accepts nothing of
-//! its response. A client that opens ever more connections only replaces idle ones ([`super::connection_limit`]).
+//! The idle timeout ends a client that sends no request, the header timeout one that sends its request head too slowly,
+//! the body timeout of [`crate::body`] one that sends its body too slowly, and the send timeout one that accepts nothing
+//! of its response. A client that opens ever more connections only replaces idle ones ([`super::connection_limit`]).
 //! After the shutdown signal, no new connection is accepted, idle connections close at once, and requests
 //! in progress can finish within the drain timeout.
 

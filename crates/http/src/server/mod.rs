@@ -3,6 +3,7 @@
 mod connection;
 mod connection_limit;
 mod files;
+mod head_timer;
 mod listener;
 mod refuse;
 mod tls;

@@ -1,6 +1,6 @@
 //! Keeps a connection under the server's control after a route has taken it over, as for a WebSocket.
 
-use super::{connection::Stream, connection_limit::Slot};
+use super::{connection::Stream, connection_limit::Slot, head_timer::HeadTimer};
 use crate::auth::Revocation;
 use axum::http::{Response, StatusCode};
 use futures::future::OptionFuture;
@@ -31,6 +31,7 @@ pub(super) struct Lender {
 /// The side of hyper, and after an upgrade that of the route.
 pub(super) struct Lent {
     shared: Arc<Mutex<Shared>>,
+    timer: HeadTimer,
     _returned: oneshot::Sender<()>,
 }
 
@@ -46,11 +47,12 @@ enum Direction {
     Write,
 }
 
-pub(super) fn lend(stream: Stream) -> (Lender, Lent) {
+/// `timer` learns of each read.
+pub(super) fn lend(stream: Stream, timer: HeadTimer) -> (Lender, Lent) {
     let waiting = [Waker::noop().clone(), Waker::noop().clone()];
     let shared = Arc::new(Mutex::new(Shared { stream: Some(stream), waiting }));
     let (_returned, returned) = oneshot::channel();
-    (Lender { shared: shared.clone(), returned, revocation: OnceLock::new() }, Lent { shared, _returned })
+    (Lender { shared: shared.clone(), returned, revocation: OnceLock::new() }, Lent { shared, timer, _returned })
 }
 
 impl Lender {
@@ -106,7 +108,11 @@ impl Lent {
 
 impl AsyncRead for Lent {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        self.poll(Direction::Read, cx, |stream, cx| stream.poll_read(cx, into))
+        let polled = self.poll(Direction::Read, cx, |stream, cx| stream.poll_read(cx, into));
+        if polled.is_ready() {
+            self.timer.note_read();
+        }
+        polled
     }
 }
 

@@ -34,7 +34,7 @@ IDLE_MAX = 128
 """Unused connections that stay open, for each node."""
 
 IDLE_SECONDS = 20.0
-"""A connection that was unused for longer is closed. Nodes close it after 30 s."""
+"""A connection that was unused for longer is closed. Load balancers close it after 60 s, and nodes later."""
 
 _RECEIVE_BYTES = 64 * 1024
 _PORTS = {"http": 80, "https": 443}

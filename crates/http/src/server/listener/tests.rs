@@ -1,6 +1,8 @@
 mod compression;
 mod disconnect;
+mod heads;
 mod http2;
+mod idle;
 mod tls;
 
 use super::*;

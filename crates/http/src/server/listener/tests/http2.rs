@@ -49,7 +49,8 @@ async fn requests_share_a_connection() {
 
 #[tokio::test]
 async fn a_connection_without_requests_closes() {
-    let running = start(Options { header_read_timeout: Duration::from_millis(50), ..Options::default() }).await;
+    let short = Duration::from_millis(50);
+    let running = start(Options { idle_timeout: short, header_read_timeout: short, ..Options::default() }).await;
     let (client, connection) = client(running.address).await;
     assert_eq!(get_text(&client, "/").await, "hello");
     closed(connection).await;
@@ -67,7 +68,9 @@ async fn a_client_that_reads_nothing_of_its_response_is_cut_off() {
 #[tokio::test]
 async fn a_slow_request_outlives_the_timeouts_of_its_connection() {
     let short = Duration::from_millis(50);
-    let running = start(Options { header_read_timeout: short, send_timeout: short, ..Options::default() }).await;
+    let running =
+        start(Options { idle_timeout: short, header_read_timeout: short, send_timeout: short, ..Options::default() })
+            .await;
     let (client, _connection) = client(running.address).await;
     let later = async {
         running.reached.notified().await;

@@ -2,6 +2,7 @@
 
 use super::{
     http2::{client_on, get_text},
+    idle::{assert_served, until_slow_head_is_cut_off},
     *,
 };
 use crate::options::tls;
@@ -81,6 +82,18 @@ async fn a_client_chooses_between_http_1_and_http_2_in_the_handshake() {
         let mut stream = certificates.connect(running.address, protocols).await.expect("trusted");
         send(&mut stream, "/").await;
         assert!(read_until(&mut stream, "hello").await.starts_with("HTTP/1.1 200"), "{protocols:?}");
+    }
+}
+
+#[tokio::test]
+async fn an_idle_connection_outlasts_the_header_timeout_over_tls() {
+    let certificates = Certificates::new();
+    let running = start(Options { header_read_timeout: Duration::from_secs(1), ..certificates.options() }).await;
+    let connect = async || certificates.connect(running.address, &[]).await.expect("trusted");
+    let mut idle = connect().await;
+    for _ in 0..2 {
+        until_slow_head_is_cut_off(connect().await).await;
+        assert_served(&mut idle).await;
     }
 }
 
