@@ -42,17 +42,20 @@ pub(super) fn run(args: &args::Node, program: Program) -> Result<(), Failure> {
     config.cluster.resolve_secret().map_err(Failure::usage)?;
     config.http.check_files().map_err(Failure::usage)?;
     config.check_exposure().map_err(Failure::usage)?;
-    let (exporter, spans) = traces(&config)?.unzip();
+    let (traces, warnings) = traces(&config)?;
+    let (exporter, spans) = traces.unzip();
     telemetry::__private::Stderr::detach().map_err(super::no_runtime)?;
     match telemetry::init(&config.telemetry, exporter) {
-        // The app has installed its own subscriber, which gets the log. It would not export the traces.
-        Err(telemetry::Error::AlreadySet) if spans.is_none() => {}
+        // The app has installed its own subscriber, which gets the log. It would not export the traces. The
+        // variables of OpenTelemetry are then meant for the app.
+        Err(telemetry::Error::AlreadySet) if spans.is_none() || config.telemetry.otlp_endpoint.is_none() => {}
         Err(telemetry::Error::AlreadySet) => {
             return Err(Failure::usage(
                 "`telemetry.otlp_endpoint` is set, but the program has its own subscriber; export the traces there",
             ));
         }
-        other => other.map_err(|error| Failure::usage(error.to_string()))?,
+        Err(error) => return Err(Failure::usage(error.to_string())),
+        Ok(()) => warnings.iter().for_each(|warning| tracing::warn!("{warning}")),
     }
     usable_directory(&config.node.data_dir)?;
     let http = bind_http(&config)?;
@@ -70,17 +73,21 @@ pub(super) fn run(args: &args::Node, program: Program) -> Result<(), Failure> {
     result
 }
 
-/// Begins to export traces, if the configuration asks for it.
+/// The export of traces if there is one, and the warnings about the variables of OpenTelemetry.
+type Traces<S> = (Option<(telemetry::Exporter, S)>, Vec<String>);
+
+/// Begins to export traces, if the configuration or the environment asks for it.
 #[cfg(feature = "otlp")]
-fn traces(config: &Config) -> Result<Option<(telemetry::Exporter, otlp::Spans)>, Failure> {
-    let Some(endpoint) = &config.telemetry.otlp_endpoint else { return Ok(None) };
-    otlp::start(endpoint, &config.node.name).map(Some).map_err(Failure::usage)
+fn traces(config: &Config) -> Result<Traces<otlp::Spans>, Failure> {
+    let mut variables = otlp::Variables::of_process();
+    let started = otlp::start(config.telemetry.otlp_endpoint.as_deref(), &mut variables, &config.node.name);
+    Ok((started.map_err(Failure::usage)?, variables.into_warnings()))
 }
 
 #[cfg(not(feature = "otlp"))]
-fn traces(config: &Config) -> Result<Option<(telemetry::Exporter, NoSpans)>, Failure> {
+fn traces(config: &Config) -> Result<Traces<NoSpans>, Failure> {
     match &config.telemetry.otlp_endpoint {
-        None => Ok(None),
+        None => Ok((None, Vec::new())),
         Some(_) => Err(Failure::usage("`telemetry.otlp_endpoint` is set, but this build has no feature `otlp`")),
     }
 }

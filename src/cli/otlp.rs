@@ -1,8 +1,10 @@
 //! Sends the spans of this process to an OpenTelemetry collector (OTLP over HTTP, protobuf).
-//!
-//! The standard variables `OTEL_TRACES_SAMPLER`, `OTEL_EXPORTER_OTLP_HEADERS`, `OTEL_SERVICE_NAME` and
-//! `OTEL_RESOURCE_ATTRIBUTES` work as in every program with OpenTelemetry.
 
+mod variables;
+
+pub(super) use variables::Variables;
+
+use crate::config::without_credentials;
 use bytes::Bytes;
 use hyper::{Request, Response};
 use opentelemetry::{
@@ -14,10 +16,11 @@ use opentelemetry_otlp::{Protocol, WithExportConfig, WithHttpConfig};
 use opentelemetry_sdk::{
     Resource,
     error::OTelSdkResult,
+    resource::TelemetryResourceDetector,
     trace::{SdkTracerProvider, SpanData, SpanExporter},
 };
 use quorate_client::outbound::{Client, HttpUrl, Trust};
-use quorate_telemetry::Exporter;
+use quorate_telemetry::{__private::program, Exporter};
 use std::{
     fmt,
     sync::atomic::{AtomicBool, Ordering},
@@ -42,12 +45,19 @@ impl Spans {
     }
 }
 
-/// Exports the spans of the node `name` to the collector at `endpoint`.
-pub(super) fn start(endpoint: &str, name: &str) -> Result<(Exporter, Spans), String> {
-    let url = endpoint.trim_end_matches('/');
-    let shown = crate::config::without_credentials(endpoint);
-    let failed = |error: &dyn fmt::Display| format!("`telemetry.otlp_endpoint` = {shown}: {error}");
-    HttpUrl::parse(url).map_err(|why| failed(&why))?;
+/// Exports the spans of the node `name`, if `setting` or the variables ask for it. `setting` is `telemetry.otlp_endpoint`.
+pub(super) fn start(
+    setting: Option<&str>,
+    variables: &mut Variables,
+    name: &str,
+) -> Result<Option<(Exporter, Spans)>, String> {
+    if let Some(endpoint) = setting
+        && let Err(why) = HttpUrl::parse(endpoint)
+    {
+        return Err(format!("`telemetry.otlp_endpoint` = {}: {why}", without_credentials(endpoint)));
+    }
+    let Some(url) = variables.traces_url(setting) else { return Ok(None) };
+    let failed = |error: &dyn fmt::Display| format!("cannot send traces to {}: {error}", without_credentials(&url));
     let runtime = runtime::Builder::new_current_thread().enable_all().build().map_err(|error| failed(&error))?;
     let client = Client::new(Trust::system(), CONNECT_TIMEOUT);
     let sender = Sender { client, runtime, is_failing: AtomicBool::new(false) };
@@ -55,22 +65,26 @@ pub(super) fn start(endpoint: &str, name: &str) -> Result<(Exporter, Spans), Str
         .with_http()
         .with_http_client(sender)
         .with_protocol(Protocol::HttpBinary)
-        .with_endpoint(format!("{url}/v1/traces"))
+        .with_endpoint(&url)
+        .with_headers(variables.headers())
         .build()
         .map_err(|error| failed(&error))?;
-    let mut resource = Resource::builder().with_attribute(KeyValue::new("service.instance.id", name.to_owned()));
-    if std::env::var_os("OTEL_SERVICE_NAME").is_none() {
-        resource = resource.with_service_name(quorate_telemetry::__private::program::name());
-    }
-    let provider =
-        SdkTracerProvider::builder().with_batch_exporter(Named(exporter)).with_resource(resource.build()).build();
+    let attributes = variables.attributes(program::name(), name);
+    let resource = Resource::builder_empty()
+        .with_detector(Box::new(TelemetryResourceDetector))
+        .with_attributes(attributes.into_iter().map(|(key, value)| KeyValue::new(key, value)));
+    let provider = SdkTracerProvider::builder()
+        .with_batch_exporter(Named(exporter))
+        .with_resource(resource.build())
+        .with_sampler(variables.sampler())
+        .build();
     let layer = tracing_opentelemetry::layer()
         .with_tracer(provider.tracer("quorate"))
         .with_location(false)
         .with_threads(false)
         .with_tracked_inactivity(false)
         .with_filter(Targets::new().with_target("quorate", tracing::Level::DEBUG));
-    Ok((layer.boxed(), Spans(provider)))
+    Ok(Some((layer.boxed(), Spans(provider))))
 }
 
 /// The connection to the collector. The SDK sends from a thread of its own, without a tokio runtime.

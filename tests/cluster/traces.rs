@@ -1,4 +1,4 @@
-//! One order is one trace, whichever nodes work on it.
+//! One order is one trace, whichever nodes work on it. The variables of OpenTelemetry say where it goes.
 
 use crate::harness::{Cluster, PATIENCE, shared_turn, wait_until};
 use axum::{Router, body::Bytes, extract::State, http::StatusCode, routing::post};
@@ -31,7 +31,7 @@ type Received = Arc<Mutex<BTreeSet<Span>>>;
 async fn collect(State(received): State<Received>, body: Bytes) -> StatusCode {
     let Ok(request) = ExportTraceServiceRequest::decode(body) else { return StatusCode::BAD_REQUEST };
     for of_node in request.resource_spans {
-        let node = node_of(of_node.resource.as_ref());
+        let node = attribute(of_node.resource.as_ref(), "service.instance.id");
         let spans = of_node.scope_spans.into_iter().flat_map(|scope| scope.spans);
         for span in spans.filter(|span| hex(&span.trace_id) == TRACE) {
             let (id, parent) = (hex(&span.span_id), hex(&span.parent_span_id));
@@ -41,12 +41,12 @@ async fn collect(State(received): State<Received>, body: Bytes) -> StatusCode {
     StatusCode::OK
 }
 
-fn node_of(resource: Option<&Resource>) -> String {
+fn attribute(resource: Option<&Resource>, key: &str) -> String {
     let attributes = resource.into_iter().flat_map(|resource| &resource.attributes);
-    let id = attributes.filter(|attribute| attribute.key == "service.instance.id").find_map(|id| id.value.as_ref());
-    match id.and_then(|id| id.value.as_ref()) {
+    let found = attributes.filter(|attribute| attribute.key == key).find_map(|found| found.value.as_ref());
+    match found.and_then(|found| found.value.as_ref()) {
         Some(Value::StringValue(name)) => name.clone(),
-        other => panic!("a node without a name: {other:?}"),
+        other => panic!("`{key}` is no text: {other:?}"),
     }
 }
 
@@ -100,5 +100,43 @@ async fn an_order_is_one_trace_from_its_client_to_the_card_gateway() {
     for node in cluster.nodes().iter().filter(|node| nodes.contains(&node.name)) {
         wait_until("each log names the trace", PATIENCE, || async { node.log_text().contains(TRACE) }).await;
     }
+    collecting.abort();
+}
+
+#[tokio::test]
+async fn the_variables_of_opentelemetry_start_and_stop_the_export_and_name_the_service() {
+    let _turn = shared_turn().await;
+    let services = Arc::new(Mutex::new(BTreeSet::new()));
+    let note_service = async |State(services): State<Arc<Mutex<BTreeSet<String>>>>, body: Bytes| {
+        let sent = ExportTraceServiceRequest::decode(body).expect("spans").resource_spans;
+        services.lock().extend(sent.iter().map(|spans| attribute(spans.resource.as_ref(), "service.name")));
+    };
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let endpoint = format!("http://{}", listener.local_addr().expect("an address"));
+    let collector = Router::new().route("/v1/traces", post(note_service)).with_state(services.clone());
+    let collecting = tokio::spawn(async move { axum::serve(listener, collector).await });
+
+    let cluster = Cluster::plan(3, &[]);
+    let own =
+        [("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc"), ("OTEL_SDK_DISABLED", "True"), ("OTEL_TRACES_EXPORTER", "none")];
+    for (number, (node, own)) in cluster.nodes().iter().zip(own).enumerate() {
+        let attributes = format!("service.name=till-{number}");
+        let variables = [
+            ("OTEL_BSP_SCHEDULE_DELAY", "50"),
+            ("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint.as_str()),
+            ("OTEL_RESOURCE_ATTRIBUTES", attributes.as_str()),
+            own,
+        ];
+        node.start(&[], &variables.map(|(name, value)| (name, OsStr::new(value))));
+    }
+    cluster.wait_ready("with the variables").await;
+    for node in cluster.nodes() {
+        assert_eq!(node.http_get("/v1/orders").await.status, 200);
+    }
+    // A node that stops sends its last spans.
+    futures::future::join_all(cluster.nodes().iter().map(|node| node.terminate())).await;
+    assert_eq!(*services.lock(), BTreeSet::from(["till-0".to_owned()]));
+    let log = cluster.node(0).log_text();
+    assert!(log.contains("`grpc` in OTEL_EXPORTER_OTLP_PROTOCOL is ignored"), "{log}");
     collecting.abort();
 }
