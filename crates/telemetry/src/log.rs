@@ -28,7 +28,8 @@ pub struct Options {
     /// The format of the log: `text` for people, or `json` for log collectors. The log goes to standard error.
     pub format: Format,
     /// The OpenTelemetry collector to which the node sends traces with OTLP over HTTP, such as `http://collector:4318`.
-    /// If it is unset, the node sends no traces. See docs/operate/monitoring.md#traces.
+    /// If it is unset, the variables of OpenTelemetry decide, such as `OTEL_EXPORTER_OTLP_ENDPOINT`. See
+    /// docs/operate/monitoring.md#traces.
     pub otlp_endpoint: Option<String>,
 }
 
