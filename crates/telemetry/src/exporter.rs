@@ -51,6 +51,7 @@ fn install() -> Metrics {
     metrics::gauge!(names::BUILD_INFO, "version" => env!("CARGO_PKG_VERSION")).set(1.0);
     // Alerts compare these with earlier values, so they must exist before the first backup and the first violation.
     metrics::gauge!(names::BACKUP_LAST_SUCCESS).set(0.0);
+    metrics::gauge!(names::BACKUP_FAILING).set(0.0);
     metrics::counter!(names::REPLICAS_REFILLED).absolute(0);
     metrics::counter!(names::LOG_LINES_DROPPED).absolute(0);
     for invariant in ["conservation", "state_hash"] {

@@ -228,6 +228,9 @@ declare! {
     /// Unix time at which the last complete backup from this node was taken.
     /// It is 0 if there was no backup since the node started.
     pub const BACKUP_LAST_SUCCESS: &str = "quorate_backup_last_success_timestamp_seconds", gauge();
+    /// 1 while scheduled backups fail, or their store has a file that cannot be read or deleted, and otherwise 0.
+    /// `quorate status` names the cause.
+    pub const BACKUP_FAILING: &str = "quorate_backup_failing", gauge();
     /// Time for which writes were paused at the start of each backup that this node was asked for.
     /// It runs from the pause of the first shard until the state of the last shard is fixed for the backup.
     pub const BACKUP_PAUSE_SECONDS: &str = "quorate_backup_pause_seconds", histogram();
