@@ -128,8 +128,8 @@ FLOODS = [
     http1("import-too-large", 30, Request("POST", IMPORT, gzip.compress(bytes(100 * MIB)), CSV | GZIP), "413"),
     http2("grpc-tasks", 32, 2, call(f"{TASKS}/EnqueueTasks", proto_field(1, b"") * 500_000)),
     http2("grpc-items", 32, 2, call("/quorate.v1.OrderService/PlaceOrder", proto_field(2, b"") * 500_000)),
-    http2("grpc-at-limit", 32, 16, call(f"{TASKS}/EnqueueTasks", proto_field(1, b"") * 10_000)),
-    http2("grpc-escapes", 32, 2, call(f"{TASKS}/EnqueueTask", proto_field(1, b"\1" * 10**6))),
+    http2("grpc-at-limit", 16, 8, call(f"{TASKS}/EnqueueTasks", proto_field(1, b"") * 10_000)),
+    http2("grpc-escapes", 8, 2, call(f"{TASKS}/EnqueueTask", proto_field(1, b"\1" * 10**6))),
     http2("grpc-too-large", 32, 2, call(f"{TASKS}/EnqueueTask", bytes(2 * MIB))),
     http2("grpc-lists", 10, 30, LIST_CALL, WITH_BODY),
     http2("grpc-lists-unread", 10, 30, replace(LIST_CALL, is_read=False), STALLED),
@@ -147,7 +147,7 @@ async def store_large_data(port: int) -> None:
         *(Request("PUT", f"/v1/documents/large/{number}", DOCUMENT) for number in range(LARGE_DOCUMENTS)),
         *[Request("POST", "/v1/tasks", task)] * LARGE_TASKS,
     ]
-    for request in requests:
-        status = (await over_http1(port, request)).status
-        if status not in ("200", "201", "202"):
-            raise RuntimeError(f"{request.method} {request.path} got {status}")
+    for at in range(0, len(requests), 4):
+        answers = await asyncio.gather(*(over_http1(port, request) for request in requests[at : at + 4]))
+        if failed := {answer.status for answer in answers} - {"200", "201", "202"}:
+            raise RuntimeError(f"{requests[at].method} {requests[at].path} got {failed}")
