@@ -114,3 +114,25 @@ async fn unread_responses_over_http2_are_limited_and_their_refusal_has_no_body()
     assert_eq!(send().await.status(), 404);
     shop.stop().await;
 }
+
+#[tokio::test]
+async fn problem_does_not_repeat_a_long_name() {
+    let shop = Shop::start(1).await;
+    let body = json!({"ä".repeat(100_000): 1});
+    let problem = shop.send("PUT", "/v1/inventory/mug").json(&body).await_answer().await.is(422);
+    assert!(problem.text.len() < 16 << 10, "{} bytes", problem.text.len());
+    shop.stop().await;
+}
+
+#[tokio::test]
+async fn node_with_limited_memory_serves_two_backups_at_a_time() {
+    let builder = Cluster::in_memory(1).configure(|config| config.node.memory_max = Some(ByteSize::mib(256)));
+    let shop = Shop::start_on(builder.app(quorate::shop::Shop::new()), 1).await;
+    let mut backups = Vec::new();
+    for _ in 0..3 {
+        backups.push(unread(&shop.routers[0], "POST", "/admin/v1/backup", "").await);
+    }
+    assert_eq!(backups.iter().map(|backup| backup.status().as_u16()).collect::<Vec<_>>(), [200, 200, 429]);
+    drop(backups);
+    shop.stop().await;
+}

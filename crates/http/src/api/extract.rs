@@ -200,6 +200,8 @@ pub(super) fn parse_object<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Probl
 /// A larger body with an error is not read again.
 const LENIENT_BYTES_MAX: usize = 64 << 10;
 const ERRORS_MAX: usize = 50;
+/// Maximum size of the path and of the detail of a field that cannot be read.
+const QUOTED_BYTES_MAX: usize = 2048;
 
 /// serde stops at the first field that it cannot read. This puts something readable in its place and reads again, so that
 /// the client learns of all wrong fields at once.
@@ -303,7 +305,15 @@ fn field_error(path: &str, message: &str) -> FieldError {
         Some((found, _)) => format!("{found}expected an object"),
         None => message.to_owned(),
     };
-    FieldError { field: field_path(path, message), detail }
+    FieldError { field: shortened(field_path(path, message)), detail: shortened(detail) }
+}
+
+/// An error can quote a name or a value that is as long as the body, and a problem repeats it several times.
+fn shortened(mut text: String) -> String {
+    if text.len() > QUOTED_BYTES_MAX {
+        text = format!("{}…", &text[..text.floor_char_boundary(QUOTED_BYTES_MAX)]);
+    }
+    text
 }
 
 /// serde reports a missing or unknown member at its parent: adds the member's name.

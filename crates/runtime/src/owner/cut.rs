@@ -34,6 +34,8 @@ pub const HOLD_MAX: Duration = Duration::from_secs(2);
 const PIN_IDLE_MAX: Duration = Duration::from_secs(60);
 /// Maximum number of pins per shard. Each prevents the store from freeing disk space.
 const PINS_MAX: usize = 8;
+/// The same with `node.memory_max`, because each backup that is read takes about 30 MiB.
+const PINS_MAX_IN_LIMITED_MEMORY: usize = 2;
 /// Number of ended backups that are remembered.
 const ENDED_KEPT: usize = 64;
 
@@ -157,9 +159,9 @@ impl Cuts {
         Some(at)
     }
 
-    fn put(&self, backup: BackupId, pinned: Pinned) -> bool {
+    fn put(&self, backup: BackupId, pinned: Pinned, pins_max: usize) -> bool {
         let mut pins = self.pins.lock();
-        let has_room = pins.len() < PINS_MAX && !self.has_ended(backup);
+        let has_room = pins.len() < pins_max && !self.has_ended(backup);
         if has_room {
             pins.insert(backup, Pin { pinned: Arc::new(pinned), used: Instant::now() });
         }
@@ -301,7 +303,8 @@ impl ShardHost {
             return CutAnswer::Spoiled;
         }
         let head = pinned.head().clone();
-        if !self.cuts().put(backup, pinned) {
+        let pins_max = if self.has_memory_max() { PINS_MAX_IN_LIMITED_MEMORY } else { PINS_MAX };
+        if !self.cuts().put(backup, pinned, pins_max) {
             return CutAnswer::Full;
         }
         self.drop_when_idle(backup);

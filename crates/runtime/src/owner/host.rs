@@ -124,6 +124,11 @@ impl ShardHost {
         host
     }
 
+    /// True if the node has a `node.memory_max`.
+    pub(super) fn has_memory_max(&self) -> bool {
+        self.backlog_bytes_max.is_some()
+    }
+
     /// Runs a task until the host stops. Its panic ends the node.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.spawner.spawn(task);
