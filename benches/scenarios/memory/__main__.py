@@ -6,7 +6,7 @@ First, three nodes with `node.memory_max = 256MiB` store and read documents of 2
 
 Then one node gets the worst requests of each interface, at and beyond each limit. It has the `node.memory_max` that it
 chooses in a container of 512 MiB, and the script kills it if it exceeds 512 MiB. Each request must get an expected
-answer in time, and the node must still accept a small write."""
+answer in time, and the node must accept a small write after each kind."""
 
 import argparse
 import asyncio
@@ -28,6 +28,7 @@ DOCUMENTS_LIMIT_MIB = 256
 # 200 KB in Base64, which compression cannot hide.
 RANDOM_BYTES = 150_000
 CAP_MIB = 512
+RECOVERY_SECONDS = 20
 
 
 def peak_mib(pid: int) -> int:
@@ -58,6 +59,16 @@ async def enforce_cap(node: Popen[bytes]) -> None:
     node.kill()
 
 
+async def recovers(port: int) -> bool:
+    """The node may still work on requests whose clients have gone."""
+    deadline = time.monotonic() + RECOVERY_SECONDS
+    while time.monotonic() < deadline:
+        if (await over_http1(port, Request("PUT", "/v1/documents/small/one", b"{}"))).status in ("200", "201"):
+            return True
+        await asyncio.sleep(0.1)
+    return False
+
+
 def missed_goals(flood: Flood, answers: list[Answer], refusal_seconds_max: float) -> list[str]:
     missed = []
     if unexpected := {answer.status for answer in answers} - flood.statuses:
@@ -80,16 +91,18 @@ async def worst_requests(node: Popen[bytes], port: int, args: argparse.Namespace
         Path(f"/proc/{node.pid}/clear_refs").write_text("5")
         began = time.monotonic()
         answers = await flood.send(port)
-        peak = peak_mib(node.pid)
+        seconds = time.monotonic() - began
+        if not await recovers(port):
+            missed.append(f"{flood.name}: no small write succeeded within {RECOVERY_SECONDS} s afterwards")
+        peak = peak_mib(node.pid) if node.poll() is None else 0
         if cap.done() or node.poll() is not None or peak > CAP_MIB:
             return [*missed, f"{flood.name}: the node has ended, or exceeded {CAP_MIB} MiB"]
         slowest = max((answer.seconds for answer in answers if answer.status in REFUSALS), default=0.0)
         statuses = dict(Counter(answer.status for answer in answers))
-        print(f"| {flood.name} | {peak} | {time.monotonic() - began:.1f} | {slowest:.1f} | {statuses} |", flush=True)
+        print(f"| {flood.name} | {peak} | {seconds:.1f} | {slowest:.1f} | {statuses} |", flush=True)
         missed += [f"{flood.name}: {goal}" for goal in missed_goals(flood, answers, args.refusal_seconds)]
-    small = await over_http1(port, Request("PUT", "/v1/documents/small/last", b"{}"))
     cap.cancel()
-    return missed if small.status == "201" else [*missed, f"the last small write got {small.status}"]
+    return missed
 
 
 def main() -> None:

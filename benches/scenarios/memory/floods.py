@@ -90,6 +90,7 @@ DOCUMENT_BATCH = encoded({"documents": [{"id": str(id), "document": random_text(
 NESTED = repeated(b'{"":0}', 250_000)
 NESTED_BATCH = b'{"documents":[%s]}' % b",".join(b'{"id":"%d","document":%s}' % (id, NESTED) for id in range(4))
 HOOKED_TASK = b'{"queue":"q","payload":{"$hooks":{},"a":%s}}' % repeated(b'{"":0}')
+SMALL_PATCH = Request("PATCH", "/v1/documents/large/{}", b'{"a":1}', is_read=False)
 LIST = Request("GET", "/v1/documents/large?limit=100")
 LIST_CALL = call(f"{DOCUMENTS}/ListDocuments", proto_field(1, b"large"))
 WATCH_CALL = call("/grpc.health.v1.Health/Watch", b"")
@@ -113,7 +114,7 @@ FLOODS = [
     http1("document-batches", 400, Request("PATCH", "/v1/documents/batch-{}", DOCUMENT_BATCH), "200"),
     http1("nested-batches", 100, Request("PATCH", "/v1/documents/nested-{}", NESTED_BATCH), "200"),
     http1("large-puts", 1000, Request("PUT", "/v1/documents/puts/{}", DOCUMENT), "201"),
-    http1("small-patches", LARGE_DOCUMENTS, Request("PATCH", "/v1/documents/large/{}", b'{"a":1}', is_read=False), "200"),
+    http1("small-patches", LARGE_DOCUMENTS, SMALL_PATCH, "200"),
     http1("one-patched", 1000, Request("PATCH", "/v1/documents/large/0", b'{"b":1}'), "200"),
     http1("reads-unread", 1000, Request("GET", "/v1/documents/large/1", is_read=False), "200"),
     http1("lists", 300, LIST, "200"),
