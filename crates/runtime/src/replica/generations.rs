@@ -4,6 +4,7 @@
 
 use super::rows::{decode, encode, keys, overlay::read_generation, scan::Scan};
 use quorate_entity::GroupId;
+use quorate_net::yielding::Pace;
 use quorate_storage::{Error, PurgeStep, StateChange, Storage, Write};
 use serde::{Deserialize, Serialize};
 use std::{ops::Range, sync::Arc};
@@ -118,6 +119,7 @@ pub async fn take_purge_step(storage: &Arc<dyn Storage>, step: PurgeStep) -> Res
 pub async fn delete_rows(storage: &Arc<dyn Storage>, group: GroupId, generations: Range<u32>) -> Result<(), Error> {
     let (mut scan, end) = (Scan::from(&keys::prefix(group, generations.start)), keys::prefix(group, generations.end));
     let mut deletions = Vec::new();
+    let mut pace = Pace::default();
     loop {
         let rows = scan.step(|start, limit| storage.scan(start, &end, limit))?;
         let is_last = rows.is_empty();
@@ -128,7 +130,7 @@ pub async fn delete_rows(storage: &Arc<dyn Storage>, group: GroupId, generations
         if is_last {
             return Ok(());
         }
-        quorate_net::yielding::yield_now().await;
+        pace.step().await;
     }
 }
 

@@ -10,6 +10,7 @@ use crate::{
     replication::Machine as _,
 };
 use parking_lot::Mutex;
+use quorate_net::yielding::Pace;
 use quorate_storage::Error;
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -135,6 +136,7 @@ impl ShardHost {
         let turn = &self.scans().turn;
         let mut applied = self.machine().progress();
         let mut rest = Duration::ZERO;
+        let mut pace = Pace::default();
         loop {
             let parents = self.parents_of_waiting_move();
             // A move needs a scan that has begun after its copy.
@@ -162,7 +164,7 @@ impl ShardHost {
             if digest.is_some() {
                 return Ok(digest);
             } else if rest < REST_MIN && !pinned.is_awaited {
-                quorate_net::yielding::yield_now().await;
+                pace.step().await;
             } else {
                 sleep(rest.min(REST_MAX)).await;
             }

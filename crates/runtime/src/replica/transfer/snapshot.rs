@@ -15,6 +15,7 @@ use crate::{
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorate_entity::{GroupId, NodeId, wire};
+use quorate_net::yielding::Pace;
 use quorate_storage::{Error, StateChange, Storage, Write};
 use std::{collections::VecDeque, sync::Arc};
 
@@ -177,12 +178,13 @@ impl SnapshotSink for Sink {
 pub async fn stored_sum(storage: &dyn Storage, group: GroupId, generation: u32) -> Result<RowSum, Error> {
     let (prefix, end) = (keys::prefix(group, generation), keys::prefix(group, generation + 1));
     let (mut scan, mut hasher) = (Scan::from(&prefix), RowHasher::default());
+    let mut pace = Pace::default();
     loop {
         let rows = scan.step(|start, limit| storage.scan(start, &end, limit))?;
         if rows.is_empty() {
             return Ok(hasher.sum());
         }
         rows.iter().for_each(|(key, value)| hasher.add(&key[prefix.len()..], value));
-        quorate_net::yielding::yield_now().await;
+        pace.step().await;
     }
 }

@@ -17,7 +17,7 @@ use futures::future::try_join;
 use openraft::alias::VoteOf;
 use parking_lot::Mutex;
 use quorate_entity::NodeId;
-use quorate_net::{transport::Class, yielding::yield_now};
+use quorate_net::{transport::Class, yielding::Pace};
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
@@ -32,7 +32,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// A receiver may be busy with one request for this many times `replication.snapshot_timeout`. At the end it reads the
 /// whole snapshot back, and gets that time once more for each chunk.
 const BUSY_TIMEOUTS: u32 = 10;
-/// A sender lets other tasks run after it has compressed this many bytes.
+/// A sender compresses this many bytes in one step.
 const FRAME_BYTES: usize = 256 << 10;
 /// The size of the first piece, and the largest size, in bytes.
 const PIECE_BYTES: [usize; 2] = [32 << 10, 1 << 20];
@@ -274,15 +274,16 @@ impl Drop for Sender<'_> {
 
 /// The next chunk, compressed. A receiver reads consecutive frames like one.
 pub(super) async fn next_chunk(source: &mut dyn SnapshotSource, bytes_max: usize) -> io::Result<Option<Bytes>> {
+    let mut pace = Pace::default();
     while source.read_ahead(bytes_max).map_err(io::Error::other)? {
-        yield_now().await;
+        pace.step().await;
     }
     let Some(chunk) = source.next_chunk(bytes_max).map_err(io::Error::other)? else { return Ok(None) };
     let mut frames = Vec::new();
     // An empty chunk needs a frame, too.
     for start in (0..chunk.len().max(1)).step_by(FRAME_BYTES) {
         frames.extend_from_slice(&compress(&chunk[start..chunk.len().min(start + FRAME_BYTES)])?);
-        yield_now().await;
+        pace.step().await;
     }
     Ok(Some(frames.into()))
 }
