@@ -62,6 +62,7 @@ async fn takes_effect(feature: Feature, last: &Node) -> bool {
             ask_shop(last, "POST", "/v1/queues/mail/lease", serde_json::json!({})).await["tasks"][0]["priority"] == 7
         }
         Feature::KeysWithoutHooks => trials::key_ignores_hooks(last).await,
+        Feature::BackupBatches => whole_backup_is_batched(last).await,
         Feature::Retirement => successors::successor_has_new_versions(&last.cluster).await,
         Feature::TaskLetters => trials::oldest_letter_outlives_failed_tasks(last).await,
         Feature::UnshippedErasure => trials::erasure_takes_unshipped(last).await,
@@ -88,6 +89,19 @@ async fn new_endpoint_is_guarded(node: &Node) -> bool {
     )
     .await;
     !state.flags.guarded.is_empty()
+}
+
+/// Takes a backup, which must be whole with nodes of any version.
+async fn whole_backup_is_batched(node: &Node) -> bool {
+    let Ok(backup) = node.cluster.backup().await else { return false };
+    let is_batched = backup.is_batched();
+    let mut check = quorate_backup::Check::default();
+    let mut file = backup.into_stream();
+    while let Some(bytes) = futures::StreamExt::next(&mut file).await {
+        check.feed(&bytes.expect("the shard is read")).expect("it is undamaged");
+    }
+    assert!(check.contents().expect("it is whole").pairs > 0);
+    is_batched
 }
 
 /// Returns the body of the response, which may be a problem.

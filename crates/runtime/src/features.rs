@@ -46,6 +46,7 @@ features! {
     UnshippedErasure = 7, "an erasure with `unshipped`";
     GoneEndpoints = 7, "the disabling of a webhook endpoint that answers 410";
     AcknowledgedRefunds = 7, "the record that staff ship an order in spite of its refund";
+    BackupBatches = 7, "the reading of a backup in batches";
     Retirement = 7, "the end of an erased entity's timers and versions";
     Inspector = 7, "the inspector of entities";
     Rollouts = 7, "the record of an app's builds";
