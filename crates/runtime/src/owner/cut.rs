@@ -12,7 +12,10 @@
 
 use crate::{
     owner::{Answer, ShardHost, restorer::ChunkOrder},
-    replica::transfer::backup::{BackupId, Part, Pinned, ShardHead},
+    replica::{
+        registry::app_code::hand_off,
+        transfer::backup::{BackupId, Batches, Part, Pinned, ShardHead},
+    },
     replication::{Machine as _, Position},
     request::Unavailable,
 };
@@ -53,6 +56,8 @@ pub enum CutAsk {
     Keep,
     /// Releases the hold and the pin.
     End,
+    /// Like `Read`, for the batch of parts with this number, from 0 on. It needs `Feature::BackupBatches`.
+    ReadBatch { number: u64, bytes_max: u32 },
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -71,6 +76,8 @@ pub enum CutAnswer {
     Restoring,
     Part(Part),
     Done,
+    /// Consecutive parts, at least one.
+    Batch(Vec<Part>),
 }
 
 /// A request to the proposer: finish the earlier proposals, report that, and wait.
@@ -128,6 +135,7 @@ pub struct Cuts {
 #[derive(Clone)]
 struct Pin {
     pinned: Arc<Pinned>,
+    batches: Arc<Mutex<Batches>>,
     /// The time of the last request.
     used: Instant,
 }
@@ -139,11 +147,11 @@ impl Cuts {
     }
 
     /// The pin, if it exists. Also extends its time.
-    fn pin(&self, backup: BackupId) -> Option<Arc<Pinned>> {
+    fn pin(&self, backup: BackupId) -> Option<Pin> {
         let mut pins = self.pins.lock();
         let pin = pins.get_mut(&backup)?;
         pin.used = Instant::now();
-        Some(pin.pinned.clone())
+        Some(pin.clone())
     }
 
     /// The time at which the pin will be dropped if it is not used until then. If that time has passed, drops the pin.
@@ -161,7 +169,7 @@ impl Cuts {
         let mut pins = self.pins.lock();
         let has_room = pins.len() < PINS_MAX && !self.has_ended(backup);
         if has_room {
-            pins.insert(backup, Pin { pinned: Arc::new(pinned), used: Instant::now() });
+            pins.insert(backup, Pin { pinned: Arc::new(pinned), batches: Arc::default(), used: Instant::now() });
         }
         has_room
     }
@@ -225,7 +233,7 @@ impl ShardHost {
             CutAsk::Probe | CutAsk::Hold if self.is_serving() && !self.machine().may_send() => {
                 return Answer::Unavailable(Unavailable::ReplicasDiffer { shard: self.shard() });
             }
-            CutAsk::Read { .. } if !self.machine().may_send() => CutAnswer::Spoiled,
+            CutAsk::Read { .. } | CutAsk::ReadBatch { .. } if !self.machine().may_send() => CutAnswer::Spoiled,
             CutAsk::Probe if self.cuts().pins.lock().len() >= PINS_MAX => CutAnswer::Full,
             CutAsk::Probe => match self.leading().await {
                 Ok(_) => CutAnswer::Done,
@@ -234,6 +242,7 @@ impl ShardHost {
             CutAsk::Hold => return self.hold(backup).await,
             CutAsk::Pin => self.pin(backup).await,
             CutAsk::Read { after } => return self.read_part(backup, after.as_deref()),
+            CutAsk::ReadBatch { number, bytes_max } => return self.read_batch(backup, number, bytes_max as usize),
             CutAsk::Keep => self.cuts().pin(backup).map_or(CutAnswer::Spoiled, |_| CutAnswer::Done),
             CutAsk::End => {
                 self.cuts().end(backup);
@@ -244,15 +253,30 @@ impl ShardHost {
     }
 
     fn read_part(&self, backup: BackupId, after: Option<&[u8]>) -> Answer {
-        let Some(pinned) = self.cuts().pin(backup) else { return Answer::Cut(CutAnswer::Spoiled) };
-        let part = pinned.part(after);
+        let Some(pin) = self.cuts().pin(backup) else { return Answer::Cut(CutAnswer::Spoiled) };
+        let part = pin.pinned.part(after);
         let has_more = part.as_ref().is_ok_and(|part| part.next.is_some());
-        if !has_more {
+        self.answer_read(backup, part.map(CutAnswer::Part), !has_more)
+    }
+
+    fn read_batch(&self, backup: BackupId, number: u64, bytes_max: usize) -> Answer {
+        let Some(pin) = self.cuts().pin(backup) else { return Answer::Cut(CutAnswer::Spoiled) };
+        // A batch takes too long for a thread that has heartbeats and commands to run.
+        hand_off(|| {
+            let mut batches = pin.batches.lock();
+            let batch = batches.take(&pin.pinned, number, bytes_max);
+            let answer = batch.map(|batch| batch.map_or(CutAnswer::Spoiled, CutAnswer::Batch));
+            self.answer_read(backup, answer, batches.is_done())
+        })
+    }
+
+    fn answer_read(&self, backup: BackupId, read: Result<CutAnswer, Error>, is_last: bool) -> Answer {
+        if is_last {
             // The store can free the old files of this shard while the other shards are read.
             self.cuts().end(backup);
         }
-        match part {
-            Ok(part) => Answer::Cut(CutAnswer::Part(part)),
+        match read {
+            Ok(answer) => Answer::Cut(answer),
             Err(Error::Refused { detail }) => {
                 tracing::warn!(shard = %self.shard(), detail, "the store has given up the data of a backup");
                 Answer::Unavailable(Unavailable::Invalid { detail })

@@ -5,16 +5,17 @@
 //! ╰── writes wait ─────────────────╯   ╰── writes continue ─────────────────────────╯
 //! ```
 
-use super::{BackupHeader, BackupId, ShardHead, annex::Annex, file::BackupWriter};
+use super::{BackupHeader, BackupId, ShardHead, annex::Annex, download::Download, file::BackupWriter};
 use crate::{
     catalog::Layout,
     clock::now_ms,
     cluster::handle::Cluster,
+    features::Feature,
     owner::{
-        Answer, Ask, ShardRequest,
+        Answer, Ask, OtherShards as _,
         cut::{CutAnswer, CutAsk, HOLD_MAX},
     },
-    replica::transfer::backup::Part,
+    replica::{registry::app_code::hand_off, transfer::backup::Part},
     request::Unavailable,
     routing::Router,
 };
@@ -38,8 +39,6 @@ const HOLD_WAIT: Duration = HOLD_MAX.checked_div(2).expect("two is not zero");
 const PIN_WAIT: Duration = HOLD_MAX;
 const ONE_CUT: &str = "cuts at one time";
 const MANY: &str = "backups at one time";
-/// Timeout for one part of a shard. The work for a part is bounded, whatever the size of the shard.
-const READ_WAIT: Duration = Duration::from_secs(30);
 /// Interval at which the pins of the remaining shards are renewed.
 const KEEP_EVERY: Duration = Duration::from_secs(10);
 const END_WAIT: Duration = Duration::from_secs(2);
@@ -51,6 +50,7 @@ pub struct Backup {
     header: BackupHeader,
     annex: Annex,
     pins: Pins,
+    is_batched: bool,
     /// Records the backup when it has been read to its end.
     reporter: Option<Cluster>,
 }
@@ -106,7 +106,8 @@ impl Cluster {
             header.record_hold(id);
         }
         let reporter = Some(Cluster::of(vec![self.node().clone()]));
-        Ok(Backup { header, annex: self.read_annex().await, pins, reporter })
+        let is_batched = router.supports(Feature::BackupBatches);
+        Ok(Backup { header, annex: self.read_annex().await, pins, is_batched, reporter })
     }
 }
 
@@ -114,6 +115,12 @@ impl Backup {
     /// The description with which the file begins.
     pub fn header(&self) -> &BackupHeader {
         &self.header
+    }
+
+    /// False if a member has the last release, so that the shards are read one part at a time.
+    #[doc(hidden)]
+    pub fn is_batched(&self) -> bool {
+        self.is_batched
     }
 
     /// For a caller that reports the backup itself, once it has stored it.
@@ -129,17 +136,22 @@ impl Backup {
             .map_err(|error| BrokenOff { detail: error.to_string() });
         let first = begun.map(|(writer, first)| {
             let reading = Reading {
+                download: self.download(),
                 pins: self.pins,
                 reporter: self.reporter,
                 taken_at_ms: self.header.taken_at_ms,
                 writer: Some(writer),
-                shard: 0,
-                after: None,
                 kept: Instant::now(),
             };
             stream::once(ready(Ok(first))).chain(reading.into_stream())
         });
         stream::once(ready(first)).try_flatten().boxed()
+    }
+
+    pub(super) fn download(&self) -> Download {
+        let Pins { router, layout, backup, shards, .. } = &self.pins;
+        let shards = shards.iter().map(|(head, node)| (layout.group(head.shard), *node)).collect();
+        Download::new(router.clone(), *backup, shards, self.is_batched)
     }
 }
 
@@ -237,35 +249,20 @@ impl Pins {
         Ok(())
     }
 
-    /// The next part of a shard.
-    async fn part(&self, at: usize, after: Option<Vec<u8>>) -> Result<(ShardId, Part), BrokenOff> {
-        let Some((head, node)) = self.shards.get(at) else { return Err(broken_off("no such shard")) };
-        let (shard, deadline) = (head.shard, Instant::now() + READ_WAIT);
-        let ask = Ask::Cut { backup: self.backup, ask: CutAsk::Read { after } };
-        match self.router.ask_node(*node, ShardRequest { group: self.layout.group(shard), ask }, deadline).await {
-            Some(Answer::Cut(CutAnswer::Part(part))) => Ok((shard, part)),
-            Some(Answer::Unavailable(Unavailable::Invalid { detail })) => {
-                Err(broken_off(&format!("node {node} has given up the data of shard {shard}: {detail}")))
-            }
-            Some(_) => Err(broken_off(&format!("node {node} has not kept shard {shard}"))),
-            None => Err(broken_off(&format!("node {node}, which has shard {shard}, does not answer"))),
-        }
-    }
-
-    /// Renews the pins of the shards from index `at` on.
-    async fn keep_from(&self, at: usize) {
+    /// Renews the pins of these shards.
+    async fn keep(&self, shards: Vec<(GroupId, NodeId)>) {
         let deadline = Instant::now() + KEEP_EVERY;
-        for some in self.shards[at..].chunks(ASKED) {
-            let keep = some.iter().map(|(head, node)| {
-                self.router.ask_cut(*node, (self.layout.group(head.shard), self.backup), CutAsk::Keep, deadline)
-            });
+        for some in shards.chunks(ASKED) {
+            let keep = some
+                .iter()
+                .map(|(group, node)| self.router.ask_cut(*node, (*group, self.backup), CutAsk::Keep, deadline));
             // A lost pin is noticed when its shard is read.
             join_all(keep).await;
         }
     }
 }
 
-fn broken_off(detail: &str) -> BrokenOff {
+pub(super) fn broken_off(detail: &str) -> BrokenOff {
     BrokenOff { detail: detail.to_owned() }
 }
 
@@ -299,10 +296,7 @@ struct Reading {
     taken_at_ms: u64,
     /// `None` after the trailer is written.
     writer: Option<BackupWriter>,
-    /// The index of the current shard.
-    shard: usize,
-    /// The place after the last part of it. `None` at its beginning.
-    after: Option<Vec<u8>>,
+    download: Download,
     kept: Instant,
 }
 
@@ -333,22 +327,26 @@ impl Reading {
             }
             return Ok(None);
         };
-        if self.shard == self.pins.shards.len() {
-            return Ok(self.writer.take().map(BackupWriter::finish));
-        }
         if self.kept.elapsed() >= KEEP_EVERY {
-            self.pins.keep_from(self.shard).await;
+            self.pins.keep(self.download.remaining()).await;
             self.kept = Instant::now();
         }
-        // A shard of this node answers without waiting. Its backup would keep heartbeats from running on this thread.
-        tokio::task::yield_now().await;
-        let (id, part) = self.pins.part(self.shard, self.after.take()).await?;
-        let mut bytes = writer.part(&part).map_err(uncompressed)?;
-        self.after = part.next;
-        if self.after.is_none() {
-            bytes = [bytes, writer.end(id).map_err(uncompressed)?].concat().into();
-            self.shard += 1;
-        }
-        Ok(Some(bytes))
+        let Some((group, parts)) = self.download.next().await? else {
+            return Ok(self.writer.take().map(BackupWriter::finish));
+        };
+        // A batch takes too long for a thread that has heartbeats and requests to run.
+        hand_off(|| write(writer, group.shard(), &parts)).map(Some).map_err(uncompressed)
     }
+}
+
+/// Adds some parts of a shard. Returns the sections that they complete.
+fn write(writer: &mut BackupWriter, shard: ShardId, parts: &[Part]) -> io::Result<Bytes> {
+    let mut bytes = Vec::new();
+    for part in parts {
+        bytes.extend_from_slice(&writer.part(part)?);
+        if part.next.is_none() {
+            bytes.extend_from_slice(&writer.end(shard)?);
+        }
+    }
+    Ok(bytes.into())
 }

@@ -185,6 +185,11 @@ impl RawSection {
         self.kind == REFERENCE
     }
 
+    /// True if the section is the last one of a complete backup.
+    pub fn is_trailer(&self) -> bool {
+        self.kind == TRAILER
+    }
+
     /// The header, if this section is one that this build can read. Its `state_format` may be 1 for a backup of format 2.
     pub fn header(&self) -> Option<BackupHeader> {
         (self.kind == HEADER).then(|| format::decode_header(&self.body).ok()).flatten().map(|(header, _)| header)

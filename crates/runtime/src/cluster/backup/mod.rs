@@ -3,6 +3,7 @@
 
 mod annex;
 mod cut;
+mod download;
 mod file;
 mod format;
 mod lineage;

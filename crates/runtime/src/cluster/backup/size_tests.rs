@@ -146,3 +146,24 @@ async fn backup_that_exceeds_the_bytes_in_flight_is_restored_into_any_number_of_
         cluster.shutdown().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backup_needs_few_requests_for_each_megabyte() {
+    const MEGABYTES: usize = 6;
+    let cluster = start(1, 1).await;
+    for first in (0..MEGABYTES * 100).step_by(50) {
+        let notes: Vec<_> = (first..first + 50).map(|number| cluster.entity::<Note>(format!("n{number}"))).collect();
+        let written = join_all(notes.iter().map(|note| note.ask("x".repeat(10_000)))).await;
+        assert!(written.iter().all(Result::is_ok));
+    }
+    let backup = cluster.backup().await.expect("pinned");
+    let mut download = backup.download();
+    let mut batches = Vec::new();
+    while let Some((_, parts)) = download.next().await.expect("readable") {
+        batches.push(parts);
+    }
+    let parts = batches.concat();
+    assert!(parts.iter().map(|part| part.chunk.len()).sum::<usize>() > MEGABYTES * 1_000_000);
+    assert!(parts.len() > 15 * MEGABYTES && batches.len() <= 3 * MEGABYTES, "{} in {}", parts.len(), batches.len());
+    cluster.shutdown().await;
+}

@@ -2,6 +2,7 @@
 //! shard, and `reshard` divides it if the new cluster has another number of shards. `salvage` reads the replica of a
 //! stopped node. See docs/internals/design.md#backups.
 
+mod batches;
 mod convert;
 mod cursor;
 mod emptiness;
@@ -19,6 +20,7 @@ mod validation;
 
 #[doc(hidden)]
 pub use crate::stored::rows;
+pub(crate) use batches::{BATCH_BYTES_MAX, BATCHES_IN_FLIGHT, Batches};
 #[doc(hidden)]
 pub use convert::{Convert, Unpacked};
 pub use pinned::Pinned;

@@ -265,3 +265,26 @@ fn parts_can_be_read_again_in_any_order() {
         assert_eq!(pinned.part(after.as_deref()).expect("readable"), *part);
     }
 }
+
+#[test]
+fn batches_have_all_parts_in_order_when_their_requests_overtake_each_other() {
+    const BYTES_MAX: usize = 100_000;
+    let mut shard = Shard::new();
+    shard.add(0..300, Size { event_bytes: 3000, ..SMALL });
+    shard.add(300..302, Size { event_bytes: 2 * BYTES_MAX, ..SMALL });
+    let (expected, _) = shard.back_up(500_000);
+    let pinned = Pinned::with_segments(&mut shard.state, 500_000).expect("pinned");
+    let mut batches = super::Batches::default();
+    let mut take = |number| batches.take(&pinned, number, BYTES_MAX).expect("readable");
+    assert_eq!(take(3), None, "it is too far ahead");
+    let mut chunks = Vec::new();
+    for first in (0..99).step_by(3) {
+        let [third, second, first] = [first + 2, first + 1, first].map(&mut take);
+        for batch in [first, second, third].into_iter().flatten() {
+            assert!(batch.len() == 1 || batch.iter().map(|part| part.chunk.len()).sum::<usize>() <= BYTES_MAX);
+            chunks.extend(batch.into_iter().map(|part| part.chunk).filter(|chunk| !chunk.is_empty()));
+        }
+    }
+    assert_eq!(take(0), None, "it was taken");
+    assert!(chunks == expected && batches.is_done());
+}
