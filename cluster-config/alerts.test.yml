@@ -315,6 +315,15 @@ tests:
       - { expr: *firing, eval_time: 28h, exp_samples: [{ labels: '{alertname="QuorateBackupMissing"}', value: 1 }] }
       - { expr: *firing, eval_time: 31h, exp_samples: [] }
 
+  - name: QuorateBackupFailing
+    interval: 1m
+    input_series:
+      - { series: 'quorate_backup_failing{job="quorate", instance="a"}', values: "0x9 1x40 0x10" }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 39m, exp_samples: [] }
+      - { expr: *firing, eval_time: 41m, exp_samples: [{ labels: '{alertname="QuorateBackupFailing"}', value: 1 }] }
+      - { expr: *firing, eval_time: 52m, exp_samples: [] }
+
   - name: QuorateInvariantBroken
     interval: 1m
     input_series:

@@ -249,6 +249,14 @@ groups:
           summary: "There was no backup in the last 26 hours"
           runbook: docs/operate/operations.md#quoratebackupmissing
 
+      - alert: QuorateBackupFailing
+        expr: max by (job) (quorate_backup_failing) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Scheduled backups fail, or old ones cannot be read or deleted"
+          runbook: docs/operate/operations.md#quoratebackupfailing
+
       - alert: QuorateInvariantBroken
         expr: >
           sum by (job) (increase(quorate_invariant_violations_total[1h])) > 0

@@ -98,6 +98,32 @@ async fn status_of_each_node_shows_failing_backups_and_the_last_good_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unreadable_backup_shows_in_the_status_the_metrics_and_the_erasures_while_backups_go_on() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let unreadable = dir.path().join("backups/2020-01-01T00-00-00Z-00000001");
+    fs::create_dir_all(&unreadable).expect("a folder");
+    let to = format!("backup.to={}/", dir.path().display());
+    let cluster = Cluster::start_with(1, &["--set", &to, "--set", "backup.every=300ms"]).await;
+    let node = cluster.node(0);
+    assert_eq!(node.post("/admin/v1/erasures", &json!({"customer_id": "alice"}), &[]).await.status, 202);
+    let wait_for = async |is_failing: bool| {
+        wait_until(&format!("the backups fail: {is_failing}"), PATIENCE, || async {
+            let erasure = node.http_get("/admin/v1/erasures").await.json()["data"][0].clone();
+            let metric = format!("\nquorate_backup_failing {}", u8::from(is_failing));
+            erasure["status"] == "done"
+                && erasure["gone_from_backups_by"].is_null() == is_failing
+                && node.http_get("/metrics").await.text().contains(&metric)
+        })
+        .await;
+    };
+    wait_for(true).await;
+    let said = until_status(node, 0, &["new backups are taken", "00000001 cannot be read"]).await;
+    assert!(!said.contains("last good backup  none"), "{said}");
+    fs::remove_dir(unreadable).expect("removed");
+    wait_for(false).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shop_that_is_restored_without_its_gateway_charges_cards_once_it_has_the_gateway_again() {
     let gateway = Gateway::open(|_: &Request, _| Fault::None).await.expect("a port");
     let settings: Vec<String> = gateway.settings().iter().map(|setting| format!("--set={setting}")).collect();

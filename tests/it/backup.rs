@@ -2,6 +2,7 @@
 
 mod salvage;
 mod stores;
+mod troubled_stores;
 
 use crate::support::harness::wait_until;
 use futures::{FutureExt, StreamExt, future::join_all, stream};

@@ -12,11 +12,14 @@ use object_store::{
 use std::{
     fs::{self, File},
     io::{self, ErrorKind, Read as _, Write as _},
-    path::PathBuf,
+    os::unix::fs::{MetadataExt as _, fchown, lchown},
+    path::{Path, PathBuf},
     time::SystemTime,
 };
 
 pub const S3: &str = "s3://";
+/// The end of the name of a file that is being written.
+pub const PART: &str = ".part";
 
 pub enum Place {
     Directory(PathBuf),
@@ -53,7 +56,8 @@ impl Place {
         match self {
             Self::Directory(dir) => {
                 let path = dir.join(name);
-                blocking(move || fs::read(path)).await.map(Bytes::from)
+                let mut contents = Vec::new();
+                blocking(move || open(&path)?.read_to_end(&mut contents).map(|_| contents.into())).await
             }
             Self::Bucket { bucket, prefix } => Ok(bucket.get(&under(prefix, name)).await?.bytes().await?),
         }
@@ -65,7 +69,7 @@ impl Place {
         match self {
             Self::Directory(dir) => {
                 let path = dir.join(name);
-                blocking(move || File::open(path)?.take(bytes as u64).read_to_end(&mut start).map(|_| start)).await
+                blocking(move || open(&path)?.take(bytes as u64).read_to_end(&mut start).map(|_| start)).await
             }
             Self::Bucket { bucket, prefix } => {
                 // A request for a range would fail if the file is empty.
@@ -80,7 +84,7 @@ impl Place {
         }
     }
 
-    /// The names below `folder`, each with the time when it was written.
+    /// The names directly in `folder`, each with the time when it was written.
     pub async fn list(&self, folder: &'static str) -> io::Result<Vec<(String, SystemTime)>> {
         match self {
             Self::Directory(dir) => {
@@ -88,12 +92,14 @@ impl Place {
                 blocking(move || read_dir(path)).await
             }
             Self::Bucket { bucket, prefix } => {
-                let found = bucket.list(Some(&under(prefix, folder)));
-                let named = found.map_ok(|object| {
+                let folder = under(prefix, folder);
+                let found = bucket.list_with_delimiter(Some(&folder)).await?.objects;
+                // Some tools mark a folder with an empty object of its name.
+                let named = found.into_iter().filter(|object| object.location != folder).map(|object| {
                     let name = object.location.filename().unwrap_or_default().to_owned();
                     (name, SystemTime::from(object.last_modified))
                 });
-                Ok(named.try_collect().await?)
+                Ok(named.collect())
             }
         }
     }
@@ -130,18 +136,48 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send
     tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
 }
 
-/// Syncs the file before it gets its name, and then its directory. Only this user may read it: a backup contains all
+/// Opens a regular file. To open a pipe would block the thread. A link without a target does not count as deleted.
+fn open(path: &Path) -> io::Result<File> {
+    match fs::metadata(path) {
+        Ok(metadata) if metadata.is_file() => File::open(path),
+        Ok(_) => Err(io::Error::other("it is not a regular file")),
+        Err(error) if error.kind() == ErrorKind::NotFound && path.is_symlink() => {
+            Err(io::Error::other("it is a link whose target does not exist"))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Syncs the file before it gets its name, and then its directory. Only its owner may read it: a backup contains all
 /// secrets of the cluster's entities.
+///
+/// Root gives its file to the owner of the directory, because the nodes must read and delete it. Other users cannot give
+/// files away, and some file systems have no owners, so that step may fail.
 fn write(path: PathBuf, contents: &[u8]) -> io::Result<()> {
     let dir = path.parent().ok_or(ErrorKind::InvalidInput)?;
-    fs::create_dir_all(dir)?;
+    create_folder(dir)?;
     // The name is random: other tasks, and processes with the same id in other containers, may write the same block. A
     // temporary file has mode 0600, and is removed after an error.
-    let mut part = tempfile::Builder::new().prefix("").suffix(".part").tempfile_in(dir)?;
+    let mut part = tempfile::Builder::new().prefix("").suffix(PART).tempfile_in(dir)?;
+    let owner = fs::metadata(dir)?;
+    _ = fchown(part.as_file(), Some(owner.uid()), Some(owner.gid()));
     part.write_all(contents)?;
     part.as_file().sync_all()?;
     part.persist(&path)?;
     File::open(dir)?.sync_all()
+}
+
+/// Creates a folder of a store, and the store if that is new. Root gives the folder to the store's owner.
+fn create_folder(folder: &Path) -> io::Result<()> {
+    let store = folder.parent().ok_or(ErrorKind::InvalidInput)?;
+    fs::create_dir_all(store)?;
+    let owner = fs::metadata(store)?;
+    match fs::create_dir(folder) {
+        Ok(()) => _ = lchown(folder, Some(owner.uid()), Some(owner.gid())),
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+        Err(error) => return Err(error),
+    }
+    Ok(())
 }
 
 fn read_dir(path: PathBuf) -> io::Result<Vec<(String, SystemTime)>> {
@@ -152,12 +188,14 @@ fn read_dir(path: PathBuf) -> io::Result<Vec<(String, SystemTime)>> {
     let mut found = Vec::new();
     for entry in entries {
         let entry = entry?;
-        match entry.metadata().and_then(|metadata| metadata.modified()) {
-            Ok(modified) => found.push((entry.file_name().to_string_lossy().into_owned(), modified)),
+        let modified = match entry.metadata().and_then(|metadata| metadata.modified()) {
+            Ok(modified) => modified,
             // Another process has deleted it.
-            Err(error) if error.kind() == ErrorKind::NotFound => {}
-            Err(error) => return Err(error),
-        }
+            Err(error) if error.kind() == ErrorKind::NotFound => continue,
+            // One such file must not hide the others. It counts as new, so it is not deleted for its age.
+            Err(_) => SystemTime::now(),
+        };
+        found.push((entry.file_name().to_string_lossy().into_owned(), modified));
     }
     Ok(found)
 }

@@ -1,4 +1,6 @@
 //! Takes backups regularly, on one node at a time.
+//!
+//! Each turn reports what it finds in the store. So a problem shows for as long as it lasts, whichever node takes the turn.
 
 use crate::{Entry, Error, Store};
 use quorate_runtime::{
@@ -62,50 +64,93 @@ pub async fn run(cluster: Cluster, store: Store, options: Options) {
     cluster.set_backup_interval(options.every);
     let mut tick = tokio::time::interval(options.every.clamp(LOOK_EVERY_MIN, LOOK_EVERY));
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut schedule = Schedule { cluster: &cluster, store: &store, options: &options, pruned: None };
     loop {
         tick.tick().await;
-        if !owns_first_shard(&cluster) || cluster.check_settings(&KEYS).is_err() {
-            continue;
+        if owns_first_shard(&cluster) && cluster.check_settings(&KEYS).is_ok() {
+            let problem = schedule.turn().await;
+            cluster.report_schedule(problem.as_deref()).await;
+        } else {
+            schedule.pruned = None;
         }
-        let error = take_if_due(&cluster, &store, &options).await.err().map(|error| error.to_string());
-        cluster.report_schedule(error.as_deref()).await;
-        if let Some(error) = error {
-            tracing::warn!(%error, "a scheduled backup failed; trying again soon");
+        let is_failing = cluster.upkeep().backups.failure.is_some();
+        metrics::gauge!("quorate_backup_failing").set(f64::from(u8::from(is_failing)));
+    }
+}
+
+/// The turns of one node.
+struct Schedule<'a> {
+    cluster: &'a Cluster,
+    store: &'a Store,
+    options: &'a Options,
+    /// The backups that the last pruning has found, if that had no problem. The next one is due when they change.
+    pruned: Option<Vec<Entry>>,
+}
+
+impl Schedule<'_> {
+    /// Takes a backup if one is due, and prunes the store. Returns the problem that an operator must solve.
+    async fn turn(&mut self) -> Option<String> {
+        let (lineage, prune_at) = match self.take_if_due().await {
+            Ok(latest) => latest,
+            Err(error) => {
+                tracing::warn!(%error, "a scheduled backup failed; trying again soon");
+                return Some(error.to_string());
+            }
+        };
+        let problems = self.prune(&lineage, prune_at).await.unwrap_or_else(|error| vec![error]);
+        let error = problems.first()?;
+        tracing::warn!(%error, problems = problems.len(), "the store of backups cannot be pruned; trying again soon");
+        let others = if problems.len() > 1 { " (and other files)" } else { "" };
+        Some(format!("new backups are taken, but old data may stay in the store: {error}{others}"))
+    }
+
+    /// Returns the cluster's lineage, and the time of its own latest backup. Old backups go only after a new one.
+    async fn take_if_due(&self) -> Result<(Lineage, SystemTime), Error> {
+        let Self { cluster, store, options, .. } = *self;
+        let lineage = cluster.lineage().await.map_err(|error| Error::Unreadable(error.to_string()))?;
+        // A backup that this cluster took before its restore is empty, and does not count.
+        let is_before_restore =
+            |of: &Lineage| of.cluster == lineage.cluster && of.ancestors.is_empty() && !lineage.ancestors.is_empty();
+        let latest =
+            store.latest_of(&lineage).await?.filter(|entry| !entry.lineage.as_ref().is_some_and(is_before_restore));
+        if let Some(Entry { stored: latest, lineage: of, .. }) = latest {
+            let taken_at = latest.taken_at.duration_since(UNIX_EPOCH).unwrap_or_default();
+            // Another node may have taken it.
+            cluster.report_backup(u64::try_from(taken_at.as_millis()).unwrap_or(u64::MAX)).await;
+            if SystemTime::now().duration_since(latest.taken_at).unwrap_or_default() < options.every {
+                let is_own = of.is_some_and(|of| of.cluster == lineage.cluster);
+                return Ok((lineage, if is_own { latest.taken_at } else { UNIX_EPOCH }));
+            }
         }
+        let backup = cluster.backup().await.map_err(|error| Error::Unreadable(error.to_string()))?;
+        let added = store.add(backup.unreported().into_stream()).await?;
+        let header = &added.contents.header;
+        cluster.report_backup(header.taken_at_ms).await;
+        tracing::info!(
+            name = added.name,
+            bytes = added.contents.bytes,
+            new_bytes = added.new_bytes,
+            "took a scheduled backup"
+        );
+        Ok((header.lineage(), UNIX_EPOCH + Duration::from_millis(header.taken_at_ms)))
+    }
+
+    /// Returns the problems. A pruning reads all manifests and lists all blocks, so it is not repeated without a reason.
+    async fn prune(&mut self, lineage: &Lineage, time: SystemTime) -> Result<Vec<Error>, Error> {
+        let entries = self.store.entries().await?;
+        if self.pruned.as_ref() == Some(&entries) {
+            return Ok(Vec::new());
+        }
+        self.pruned = None;
+        let pruned = self.store.prune_at(lineage, self.options.keep, time).await?;
+        if pruned.backups > 0 {
+            tracing::info!(pruned = pruned.backups, "deleted old backups");
+        }
+        self.pruned = pruned.problems.is_empty().then_some(entries);
+        Ok(pruned.problems)
     }
 }
 
 fn owns_first_shard(cluster: &Cluster) -> bool {
     cluster.shards().first().is_some_and(|shard| shard.owner.is_some() && shard.owner == cluster.status().node)
-}
-
-async fn take_if_due(cluster: &Cluster, store: &Store, options: &Options) -> Result<(), Error> {
-    let lineage = cluster.lineage().await.map_err(|error| Error::Unreadable(error.to_string()))?;
-    // A backup that this cluster took before its restore is empty, and does not count.
-    let is_before_restore =
-        |of: &Lineage| of.cluster == lineage.cluster && of.ancestors.is_empty() && !lineage.ancestors.is_empty();
-    let latest =
-        store.latest_of(&lineage).await?.filter(|entry| !entry.lineage.as_ref().is_some_and(is_before_restore));
-    if let Some(Entry { stored: latest, .. }) = latest {
-        let taken_at = latest.taken_at.duration_since(UNIX_EPOCH).unwrap_or_default();
-        // Another node may have taken it.
-        cluster.report_backup(u64::try_from(taken_at.as_millis()).unwrap_or(u64::MAX)).await;
-        if SystemTime::now().duration_since(latest.taken_at).unwrap_or_default() < options.every {
-            return Ok(());
-        }
-    }
-    let backup = cluster.backup().await.map_err(|error| Error::Unreadable(error.to_string()))?;
-    let added = store.add(backup.unreported().into_stream()).await?;
-    cluster.report_backup(added.contents.header.taken_at_ms).await;
-    tracing::info!(
-        name = added.name,
-        bytes = added.contents.bytes,
-        new_bytes = added.new_bytes,
-        "took a scheduled backup"
-    );
-    let pruned = store.prune_for(&added.contents.header.lineage(), options.keep).await?;
-    if pruned > 0 {
-        tracing::info!(pruned, "deleted old backups");
-    }
-    Ok(())
 }

@@ -19,7 +19,7 @@ use std::{
 };
 
 /// Backups that are kept, however old they are: another process may be adding one that shares blocks with the latest.
-const KEPT_MIN: usize = 2;
+pub const KEPT_MIN: usize = 2;
 
 /// A backup in a store, and its cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,8 +27,10 @@ const KEPT_MIN: usize = 2;
 pub struct Entry {
     /// The name and the time of the backup.
     pub stored: Stored,
-    /// `None` if the header is damaged or has a newer format.
+    /// `None` if the header cannot be read, is damaged, or has a newer format.
     pub lineage: Option<Lineage>,
+    /// The reason why the file cannot be read at all.
+    pub(crate) read_error: Option<String>,
 }
 
 /// The backups of a cluster, and those of its ancestors up to the ones that were restored.
@@ -49,7 +51,7 @@ impl Entry {
             // The name has only whole seconds.
             stored.taken_at = time(header.taken_at_ms);
         }
-        Self { stored, lineage: header.map(BackupHeader::lineage) }
+        Self { stored, lineage: header.map(BackupHeader::lineage), read_error: None }
     }
 }
 
@@ -94,14 +96,14 @@ pub fn of<'a>(entries: &'a [Entry], lineage: &Lineage) -> Vec<&'a Entry> {
 }
 
 /// The backups that a cluster may delete when they are old. An ancestor may still run, so its latest backup stays, and
-/// all of them stay if it has gone on after the restore.
+/// all of them stay if it has gone on after the restore. A later backup that cannot be read may be such a one.
 pub fn prunable<'a>(entries: &'a [Entry], lineage: &Lineage) -> Vec<&'a Entry> {
     let series = of(entries, lineage);
     let may_go = |entry: &&Entry| {
         let Some(cluster) = entry.lineage.as_ref().map(|of| of.cluster) else { return false };
-        let latest = readable(entries).find(|(_, of)| of.cluster == cluster);
+        let latest = entries.iter().find(|other| other.lineage.as_ref().is_none_or(|of| of.cluster == cluster));
         cluster == lineage.cluster
-            || latest.is_some_and(|(latest, _)| latest != *entry && continues(lineage, &series, latest))
+            || latest.is_some_and(|latest| latest != *entry && continues(lineage, &series, latest))
     };
     let kept = &series[..series.len().min(KEPT_MIN)];
     let continued = entries.iter().filter(|entry| continues(lineage, &series, entry) && !kept.contains(entry));

@@ -1,6 +1,7 @@
 //! The contents of a store.
 
 mod erasures;
+mod pruning;
 
 pub use erasures::Erased;
 
@@ -12,7 +13,7 @@ use crate::{
 use blake3::Hash;
 use bytes::{Bytes, BytesMut};
 use futures::{
-    Stream, StreamExt as _, TryStreamExt as _,
+    Stream, StreamExt as _,
     stream::{self, BoxStream},
 };
 use quorate_runtime::{
@@ -35,8 +36,8 @@ const BLOCKS: &str = "blocks";
 const AT_ONCE: usize = 8;
 /// The start of a manifest that usually has the whole header, in bytes. The rest grows with the size of the backup.
 const HEADER_BYTES_USUAL: usize = 64 << 10;
-/// A younger block may belong to a backup that is being added.
-const BLOCK_AGE_MIN: Duration = Duration::from_secs(24 * 3600);
+/// Backups and records are timed by different machines, whose clocks may differ by this much.
+const CLOCK_ERROR_MAX: Duration = Duration::from_secs(3600);
 
 /// The reason why an operation on a store failed.
 #[derive(Debug, thiserror::Error)]
@@ -125,6 +126,12 @@ pub struct Store {
     known: Arc<Mutex<HashMap<String, Entry>>>,
 }
 
+impl Stored {
+    fn is_from_future(&self) -> bool {
+        self.taken_at > SystemTime::now() + CLOCK_ERROR_MAX
+    }
+}
+
 impl Store {
     /// True if this is the name of a store and not of a single file.
     pub fn is_store(name: &str) -> bool {
@@ -146,14 +153,14 @@ impl Store {
         Ok(stored)
     }
 
-    /// Its backups with their clusters, latest first.
+    /// Its backups with their clusters, latest first. A file that cannot be read has no cluster.
     pub async fn entries(&self) -> Result<Vec<Entry>, Error> {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let read = stream::iter(self.list().await?).map(|stored| {
             let known = known.get(&stored.name).filter(|entry| entry.lineage.is_some()).cloned();
-            async move { if known.is_some() { Ok(known) } else { self.entry(stored).await } }
+            async move { if known.is_some() { known } else { self.entry(stored).await } }
         });
-        let entries: Vec<Option<Entry>> = read.buffered(AT_ONCE).try_collect().await?;
+        let entries: Vec<Option<Entry>> = read.buffered(AT_ONCE).collect().await;
         let mut entries: Vec<Entry> = entries.into_iter().flatten().collect();
         entries.sort_by_key(|entry| std::cmp::Reverse(entry.stored.taken_at));
         let by_name = entries.iter().map(|entry| (entry.stored.name.clone(), entry.clone())).collect();
@@ -161,14 +168,29 @@ impl Store {
         Ok(entries)
     }
 
+    /// Like [`Store::entries`], for the choice of a backup to restore.
+    ///
+    /// # Errors
+    /// [`Error::Unusable`] if a file cannot be read, because it may be the latest backup of any cluster.
+    pub async fn candidates(&self) -> Result<Vec<Entry>, Error> {
+        let entries = self.entries().await?;
+        if let Some((name, why)) =
+            entries.iter().find_map(|entry| Some((&entry.stored.name, entry.read_error.as_ref()?)))
+        {
+            return Err(self.unusable(&format!("{name}: {why}; make it readable, or choose a backup by its name")));
+        }
+        Ok(entries)
+    }
+
     /// `None` if another process has deleted the backup.
-    async fn entry(&self, stored: Stored) -> Result<Option<Entry>, Error> {
+    async fn entry(&self, stored: Stored) -> Option<Entry> {
         let name = &stored.name;
         let mut header = None;
         for bytes in [HEADER_BYTES_USUAL, HEADER_BYTES_USUAL + SECTION_BYTES_MAX] {
             let start = match self.place.get_start(&format!("{BACKUPS}/{name}"), bytes).await {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-                read => read.map_err(|error| self.unusable(&format!("{name}: {error}")))?,
+                Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
+                Err(error) => return Some(Entry { stored, lineage: None, read_error: Some(error.to_string()) }),
+                Ok(start) => start,
             };
             let mut sections = Sections::default();
             sections.feed(&start);
@@ -177,12 +199,12 @@ impl Store {
                 break;
             }
         }
-        Ok(Some(Entry::of(stored, header.as_ref())))
+        Some(Entry::of(stored, header.as_ref()))
     }
 
     /// The series of backups that a restore can choose from, the one with the latest backup first.
     pub async fn series(&self) -> Result<Vec<Series>, Error> {
-        Ok(series::all(&self.entries().await?))
+        Ok(series::all(&self.candidates().await?))
     }
 
     /// The backup with this name, or the latest one.
@@ -195,7 +217,7 @@ impl Store {
             let found = self.list().await?.into_iter().find(|stored| stored.name == name);
             return found.ok_or_else(|| Error::NotFound { store, name: name.to_owned() });
         }
-        let entries = self.entries().await?;
+        let entries = self.candidates().await?;
         let latest = self.only_series(&entries)?.map(|series| series.latest);
         // An unreadable backup may be the latest of this series. Its reader must fail, and not get an older one.
         let unreadable = entries.into_iter().next().filter(|entry| entry.lineage.is_none());
@@ -211,7 +233,7 @@ impl Store {
         Ok(all.pop())
     }
 
-    /// The latest backup in the series of a cluster.
+    /// The latest good backup in the series of a cluster.
     ///
     /// # Errors
     /// [`Error::OtherCluster`] if this cluster may not add to the store.
@@ -221,7 +243,18 @@ impl Store {
             let (owner, cluster) = (owner.cluster.to_string(), lineage.cluster.to_string());
             return Err(Error::OtherCluster { store: self.name.clone(), owner, cluster });
         }
-        Ok(series::of(&entries, lineage).first().copied().cloned())
+        for entry in series::of(&entries, lineage) {
+            if self.is_good(&entry.stored).await {
+                return Ok(Some(entry.clone()));
+            }
+        }
+        Ok(None)
+    }
+
+    /// True if the manifest is readable to its end, and its time is plausible. A backup from a clock that was far ahead
+    /// would otherwise stay the latest one, and no further one would be due.
+    async fn is_good(&self, stored: &Stored) -> bool {
+        !stored.is_from_future() && self.manifest(&stored.name).await.and_then(|manifest| references(&manifest)).is_ok()
     }
 
     /// Adds a backup as its bytes arrive. It is checked, and listed only if it is whole. A block that it shares with the
@@ -344,66 +377,6 @@ impl Store {
         Ok(RawSection::block(body).encode())
     }
 
-    /// Like [`Store::prune_for`], for the only series in the store.
-    ///
-    /// # Errors
-    /// [`Error::SeveralClusters`] if it has more than one.
-    pub async fn prune(&self, keep: Duration) -> Result<usize, Error> {
-        match self.only_series(&self.entries().await?)? {
-            Some(series) => self.prune_for(&series.lineage, keep).await,
-            None => Ok(0),
-        }
-    }
-
-    /// Deletes the backups in a cluster's series that were taken more than `keep` ago, and the blocks that only they
-    /// need. The latest two stay, and the last one of each ancestor. Returns the number of deleted backups. No block is
-    /// deleted while a backup of a newer format stays. Records of erasures go after `keep`, once no backup needs them.
-    pub async fn prune_for(&self, lineage: &Lineage, keep: Duration) -> Result<usize, Error> {
-        let now = SystemTime::now();
-        let is_older = |time: SystemTime, than| now.duration_since(time).is_ok_and(|age| age > than);
-        let entries = self.entries().await?;
-        let mut old = series::prunable(&entries, lineage);
-        old.retain(|entry| is_older(entry.stored.taken_at, keep));
-        for entry in &old {
-            self.delete(&format!("{BACKUPS}/{}", entry.stored.name)).await?;
-        }
-        if old.is_empty() {
-            return Ok(0);
-        }
-        let needed = self.needed_blocks().await?;
-        let mut unused = self.place.list(BLOCKS).await.map_err(|error| self.unusable(&error))?;
-        let is_needed = |name: &str| Hash::from_hex(name).is_ok_and(|hash| needed.contains(&hash));
-        unused.retain(|(name, written_at)| !is_needed(name) && is_older(*written_at, BLOCK_AGE_MIN));
-        let delete = |(name, _): (String, SystemTime)| async move { self.delete(&format!("{BLOCKS}/{name}")).await };
-        stream::iter(unused).map(delete).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
-        self.prune_erasures(keep).await?;
-        Ok(old.len())
-    }
-
-    /// The blocks of all backups of all clusters.
-    async fn needed_blocks(&self) -> Result<HashSet<Hash>, Error> {
-        let mut needed = HashSet::new();
-        for stored in self.list().await? {
-            let Some(manifest) = self.manifest_if_there(&stored.name).await? else { continue };
-            match references(&manifest) {
-                Ok(hashes) => needed.extend(hashes),
-                Err(error @ Error::Damaged(_)) => {
-                    tracing::warn!(store = self.name, name = stored.name, %error, "a backup cannot be restored");
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(needed)
-    }
-
-    async fn delete(&self, name: &str) -> Result<(), Error> {
-        match self.place.delete(name).await {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(self.unusable(&format!("{name}: {error}"))),
-            // Another cluster may prune at the same time.
-            _ => Ok(()),
-        }
-    }
-
     async fn manifest(&self, name: &str) -> Result<Bytes, Error> {
         self.manifest_if_there(name).await?.ok_or_else(|| self.unusable(&format!("{name} does not exist")))
     }
@@ -411,7 +384,7 @@ impl Store {
     async fn manifest_if_there(&self, name: &str) -> Result<Option<Bytes>, Error> {
         match self.place.get(&format!("{BACKUPS}/{name}")).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            read => read.map(Some).map_err(|error| self.unusable(&format!("{name}: {error}"))),
+            read => read.map(Some).map_err(|error| self.unusable(&format!("{BACKUPS}/{name} cannot be read: {error}"))),
         }
     }
 
@@ -436,8 +409,15 @@ fn refused(newer_format: Option<&str>, error: DamagedBackup) -> Error {
     newer_format.map_or(error.into(), |why| Error::Newer(why.to_owned()))
 }
 
+/// The blocks of a manifest, which must be complete.
 fn references(manifest: &[u8]) -> Result<HashSet<Hash>, Error> {
-    Ok(sections(manifest)?.iter().filter(|section| section.is_reference()).map(hash_in).collect::<Result<_, _>>()?)
+    let sections = sections(manifest)?;
+    if !sections.last().is_some_and(RawSection::is_trailer) {
+        return Err(
+            DamagedBackup { at: manifest.len() as u64, detail: "the file ends before its trailer".into() }.into()
+        );
+    }
+    Ok(sections.iter().filter(|section| section.is_reference()).map(hash_in).collect::<Result<_, _>>()?)
 }
 
 fn hash_in(reference: &RawSection) -> Result<Hash, DamagedBackup> {

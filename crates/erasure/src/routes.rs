@@ -130,7 +130,8 @@ pub async fn read(
     let id = entity_id("erasure", id)?;
     api.cluster.check_settings(&DELAY_SETTINGS)?;
     let found = api.cluster.entity::<Erasure>(id.as_str()).state(Consistency::Linearizable).await?;
-    ErasureView::of(&id, &found.state, delays).map(Json).ok_or_else(|| Problem::not_found("erasure", &id))
+    let view = ErasureView::of(&id, &found.state, delays, do_backups_fail(&api.cluster));
+    view.map(Json).ok_or_else(|| Problem::not_found("erasure", &id))
 }
 
 /// List erasures, newest first.
@@ -161,8 +162,14 @@ pub async fn list(
         None => None,
     };
     let listing = Listing::of(LIST, "").orders(0..=newest_first(since_ms)).after(after).limit(limit);
-    let view = move |id: &str, state: &entity::State, _: u64| ErasureView::of(id, state, delays);
+    let do_backups_fail = do_backups_fail(&api.cluster);
+    let view = move |id: &str, state: &entity::State, _: u64| ErasureView::of(id, state, delays, do_backups_fail);
     Ok(Part::read::<Erasure>(&api, &listing, consistency, view).await?.into())
+}
+
+/// True while old backups may stay for longer than `backup.keep`.
+fn do_backups_fail(cluster: &Cluster) -> bool {
+    cluster.upkeep().backups.failure.is_some()
 }
 
 async fn dry_run(cluster: &Cluster, kinds: &Kinds, request: Request) -> Result<List<AffectedEntity>, Problem> {

@@ -42,7 +42,8 @@ pub struct ErasureView {
     /// The time from which no file of a running node has the data.
     #[schema(format = DateTime)]
     gone_from_disks_by: Option<String>,
-    /// The time from which no backup in `backup.to` has the data, if backups go on.
+    /// The time from which no backup in `backup.to` has the data, if backups go on. `null` while scheduled backups
+    /// fail, or while the store has a file that cannot be read or deleted.
     #[schema(format = DateTime)]
     gone_from_backups_by: Option<String>,
 }
@@ -78,7 +79,7 @@ pub struct AffectedEntity {
 
 impl ErasureView {
     /// `None` for an erasure that was never requested.
-    pub fn of(id: &str, state: &State, delays: Delays) -> Option<Self> {
+    pub fn of(id: &str, state: &State, delays: Delays, do_backups_fail: bool) -> Option<Self> {
         let after = |delay: Duration| {
             let delay_ms = u64::try_from(delay.as_millis()).unwrap_or(u64::MAX);
             state.done_at_ms.map(|at_ms| rfc3339(at_ms.saturating_add(delay_ms)))
@@ -97,7 +98,7 @@ impl ErasureView {
             created_at: rfc3339(state.created_at_ms?),
             done_at: after(Duration::ZERO),
             gone_from_disks_by: after(delays.disks),
-            gone_from_backups_by: after(delays.backups),
+            gone_from_backups_by: if do_backups_fail { None } else { after(delays.backups) },
         })
     }
 }

@@ -105,7 +105,7 @@ async fn find(BackupSource { from, backup, cluster }: &BackupSource) -> Result<F
         error => Failure::operation(error.to_string()),
     };
     let stored = match cluster {
-        Some(id) => choice::latest_of_cluster(from, store.entries().await.map_err(failure)?, id)?,
+        Some(id) => choice::latest_of_cluster(from, store.candidates().await.map_err(failure)?, id)?,
         None => match store.find(backup.as_deref()).await {
             Err(Error::SeveralClusters { .. }) => {
                 let series = store.series().await.map_err(failure)?;

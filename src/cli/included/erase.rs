@@ -142,7 +142,10 @@ fn render(erasure: &Value) -> String {
     }
     if status == "done" {
         lines.push(format!("gone from the disks of running nodes by {}", text(&erasure["gone_from_disks_by"])));
-        lines.push(format!("gone from scheduled backups by {}", text(&erasure["gone_from_backups_by"])));
+        lines.push(match erasure["gone_from_backups_by"].as_str() {
+            Some(time) => format!("gone from scheduled backups by {time}"),
+            None => "it may STAY in scheduled backups, because they fail: see `quorate status`".into(),
+        });
     } else {
         lines.push(format!("it goes on by itself: `quorate erase --show {id}`"));
     }

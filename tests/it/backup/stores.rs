@@ -14,18 +14,18 @@ use std::{
 };
 use tempfile::TempDir;
 
-fn store() -> (TempDir, Store) {
+pub(super) fn store() -> (TempDir, Store) {
     let dir = tempfile::tempdir().expect("a directory");
     let store = Store::open(dir.path().to_str().expect("text")).expect("a store");
     (dir, store)
 }
 
-async fn add_file(store: &Store, file: Vec<u8>) -> Result<String, Error> {
+pub(super) async fn add_file(store: &Store, file: Vec<u8>) -> Result<String, Error> {
     store.add(stream::iter([Ok::<_, String>(Bytes::from(file))])).await.map(|added| added.name)
 }
 
 /// Adds a backup that is later than all before it, and returns its name.
-async fn add(store: &Store, cluster: &Cluster) -> String {
+pub(super) async fn add(store: &Store, cluster: &Cluster) -> String {
     let latest = store.entries().await.expect("listed").first().map(|entry| entry.stored.taken_at);
     loop {
         let file = take(cluster).await;
@@ -35,7 +35,7 @@ async fn add(store: &Store, cluster: &Cluster) -> String {
     }
 }
 
-async fn read(store: &Store, name: &str) -> Vec<u8> {
+pub(super) async fn read(store: &Store, name: &str) -> Vec<u8> {
     store.read(name).await.expect("a manifest").try_collect::<Vec<_>>().await.expect("all blocks").concat()
 }
 
@@ -45,14 +45,14 @@ async fn restored(file: &[u8], shards: u16) -> Cluster {
     cluster
 }
 
-async fn original() -> Cluster {
+pub(super) async fn original() -> Cluster {
     let cluster = start(1).await;
     open_accounts(&cluster).await;
     cluster
 }
 
 /// Oldest first.
-async fn names(store: &Store) -> Vec<String> {
+pub(super) async fn names(store: &Store) -> Vec<String> {
     store.entries().await.expect("listed").into_iter().rev().map(|entry| entry.stored.name).collect()
 }
 

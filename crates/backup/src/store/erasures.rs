@@ -2,7 +2,7 @@
 //!
 //! Invariant: a record stays as long as the store has a backup that may lack its erasure.
 
-use super::{AT_ONCE, BLOCK_AGE_MIN, Error, Store};
+use super::{AT_ONCE, CLOCK_ERROR_MAX, Error, Store, pruning::BLOCK_AGE_MIN};
 use crate::Entry;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_entity::{ClusterId, EntityKey};
@@ -20,8 +20,6 @@ use std::{
 const ERASURES: &str = "erasures";
 /// Other files in the folder are being written.
 const SUFFIX: &str = ".json";
-/// Records and backups are timed by different machines. A backup has an erasure for certain only if it is this much newer.
-const CLOCK_ERROR_MAX: Duration = Duration::from_secs(3600);
 
 /// Some entities that an erasure has redacted or erased.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -120,24 +118,29 @@ impl Store {
         Ok(all.into_iter().flatten().collect())
     }
 
-    /// Deletes the records that are older than `keep`, and that no backup needs. A younger one may be needed by a
-    /// backup in a file, or by one that is being added.
-    pub(super) async fn prune_erasures(&self, keep: Duration) -> Result<(), Error> {
+    /// The paths of the records that are older than `keep`, and that no backup needs. A younger one may be needed by a
+    /// backup in a file, or by one that is being added. A record that cannot be read stops a restore, so it is a problem.
+    pub(super) async fn expired_records(
+        &self,
+        keep: Duration,
+        problems: &mut Vec<Error>,
+    ) -> Result<Vec<String>, Error> {
         let is_old = |time: SystemTime| time.elapsed().is_ok_and(|age| age > keep.max(BLOCK_AGE_MIN));
         let (names, entries) = (self.list_erased().await?, self.entries().await?);
-        for (name, written_at) in names {
-            if !is_old(written_at) {
-                continue;
-            }
-            let Some(erased) = self.erased(&name).await? else { continue };
+        let read =
+            |(name, written_at): (String, SystemTime)| async move { (self.erased(&name).await, name, written_at) };
+        let mut records = stream::iter(names).map(read).buffered(AT_ONCE);
+        let mut expired = Vec::new();
+        while let Some((read, name, written_at)) = records.next().await {
+            let Some(erased) = read.map_err(|error| problems.push(error)).ok().flatten() else { continue };
             let needs = |entry: &Entry| {
                 entry.lineage.as_ref().is_none_or(|lineage| erased.is_needed_for(lineage, entry.stored.taken_at))
             };
-            if !entries.iter().any(needs) {
-                self.delete(&name).await?;
+            if is_old(written_at) && !entries.iter().any(needs) {
+                expired.push(name);
             }
         }
-        Ok(())
+        Ok(expired)
     }
 
     /// The paths of the records, each with the time when it was written.
