@@ -36,7 +36,7 @@ pub(crate) mod replicas;
 mod rest;
 mod stalls;
 pub(crate) mod state_machine;
-pub(crate) mod step_size;
+mod step_size;
 #[cfg(test)]
 mod tests;
 pub(crate) mod transfer;

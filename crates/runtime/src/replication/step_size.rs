@@ -8,7 +8,7 @@ const BYTES_MIN: usize = 4 << 10;
 const DELAY_MAX: Duration = Duration::from_millis(300);
 
 #[derive(Debug)]
-pub(crate) struct StepSize {
+pub(super) struct StepSize {
     bytes: usize,
     bytes_max: usize,
     /// It stands for the round trip, which no size can shorten.

@@ -15,7 +15,6 @@ use super::{
 use crate::{
     owner::{Answer, Ask, CutAnswer, CutAsk, ShardRequest},
     replica::transfer::backup::{BATCH_BYTES_MAX, BATCHES_IN_FLIGHT, CHUNK_BYTES, Part},
-    replication::step_size::StepSize,
     request::Unavailable,
     routing::Router,
 };
@@ -33,6 +32,10 @@ use tokio_util::task::AbortOnDropHandle;
 
 /// Timeout for one batch. The work for a batch is bounded, whatever the size of the shard.
 const READ_WAIT: Duration = Duration::from_secs(30);
+/// A batch should arrive within this time. One that fills a slow link for a second makes it look dead.
+const BATCH_TIME: Duration = Duration::from_millis(600);
+/// A batch is at most this many times as large as the last one.
+const GROWTH_MAX: usize = 4;
 /// Number of later shards whose first batch is requested ahead. It is all that a small shard has.
 const SHARDS_AHEAD: usize = 7;
 
@@ -63,7 +66,7 @@ struct Nodes {
     router: Router,
     backup: BackupId,
     /// The size of a batch from each other node. The replies to clients wait behind it on the link.
-    sizes: Mutex<BTreeMap<NodeId, StepSize>>,
+    sizes: Mutex<BTreeMap<NodeId, usize>>,
 }
 
 impl Download {
@@ -115,7 +118,7 @@ impl Nodes {
         if node == self.router.me() {
             return BATCH_BYTES_MAX;
         }
-        self.sizes.lock().get(&node).map_or(CHUNK_BYTES, StepSize::get)
+        self.sizes.lock().get(&node).copied().unwrap_or(CHUNK_BYTES)
     }
 
     /// The request is a task, so that it goes on while earlier batches are compressed and sent.
@@ -146,8 +149,33 @@ impl Nodes {
         // A part without a chunk has taken time on its node, which says nothing about the link.
         if parts.iter().all(|part| !part.chunk.is_empty()) {
             let bytes = parts.iter().map(|part| part.chunk.len()).sum();
-            let mut sizes = self.sizes.lock();
-            sizes.entry(node).or_insert_with(|| StepSize::new(CHUNK_BYTES, BATCH_BYTES_MAX)).took(bytes, time);
+            self.sizes.lock().insert(node, next_batch_bytes(bytes, time));
         }
+    }
+}
+
+/// The bytes that arrive in [`BATCH_TIME`] at the rate of the last batch. Round trips vary widely on a busy node, so the
+/// size does not depend on the quickest one.
+fn next_batch_bytes(bytes: usize, time: Duration) -> usize {
+    let in_time = bytes as u128 * BATCH_TIME.as_millis() / time.as_millis().max(1);
+    (in_time as usize).min(bytes * GROWTH_MAX).clamp(CHUNK_BYTES, BATCH_BYTES_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The size after three batches over a link with this round trip and rate.
+    fn size_after_three(round_trip_ms: usize, bytes_per_ms: usize) -> usize {
+        (0..3).fold(CHUNK_BYTES, |bytes, _| {
+            next_batch_bytes(bytes, Duration::from_millis((round_trip_ms + bytes / bytes_per_ms) as u64))
+        })
+    }
+
+    #[test]
+    fn batches_grow_on_a_busy_node_but_not_beyond_the_rate_of_a_slow_link() {
+        assert_eq!([0, 100, 250].map(|round_trip_ms| size_after_three(round_trip_ms, 100_000)), [BATCH_BYTES_MAX; 3]);
+        assert!((140_000..=151_000).contains(&size_after_three(1, 250)));
+        assert_eq!(size_after_three(1, 30), CHUNK_BYTES);
     }
 }
