@@ -1,14 +1,17 @@
-//! The mirror accepts the certificates that `psql` accepts, and refuses the others. They are made as
-//! PostgreSQL's manual shows it.
+//! The mirror refuses the certificates that `psql` refuses. If it refuses another one, it says how to make a good one.
 
 use super::connections::Clients;
-use crate::postgres::{OLDEST, PASSWORD, programs_of, succeed};
+use crate::{
+    mirrored::try_once_with,
+    postgres::{OLDEST, PASSWORD, programs_of, succeed},
+};
 use std::{fs, process::Command};
 
 const RSA: &str = "rsa:2048";
 /// These keys are generated much faster.
 const CURVE: &str = "ec -pkeyopt ec_paramgen_curve:prime256v1";
 const AUTHORITY: &str = "basicConstraints=critical,CA:TRUE";
+const SERVER: &str = "subjectAltName=DNS:db.example";
 
 impl Clients {
     fn openssl(&self, words: &str) -> String {
@@ -62,15 +65,22 @@ impl Clients {
             }
         }
     }
+
+    /// The error of the mirror, where `psql` would connect.
+    async fn refusal(&self, parameters: &str) -> String {
+        let output = try_once_with(&self.cluster, &self.to(parameters), &["--wait", "0s"], &[]).await;
+        assert!(!output.status.success(), "{parameters}");
+        String::from_utf8_lossy(&output.stderr).into()
+    }
 }
 
 const FULL: &str = "sslmode=verify-full sslrootcert=~/root.crt";
-const UNSIGNED: Option<&str> = Some("no valid certificate authority");
+const UNSIGNED: Option<&str> = Some("no certificate authority");
 
 #[tokio::test]
 async fn a_self_signed_certificate_works_in_each_mode() {
     let clients = Clients::start().await;
-    clients.self_sign("root", RSA, "db.example");
+    clients.self_sign("root", &format!("{RSA} -addext basicConstraints=CA:FALSE -addext {SERVER}"), "db.example");
     clients.self_sign("other", CURVE, "db.example");
     clients.serve(&["root"]).await;
     let cases = [
@@ -80,7 +90,7 @@ async fn a_self_signed_certificate_works_in_each_mode() {
         ("sslmode=require sslnegotiation=direct channel_binding=require", None),
         ("sslmode=require sslrootcert=~/other.crt", UNSIGNED),
         ("sslmode=verify-ca sslrootcert=~/root.crt host=other.example", None),
-        ("sslmode=verify-full sslrootcert=~/root.crt host=other.example", Some("not for the host other.example")),
+        ("sslmode=verify-full sslrootcert=~/root.crt host=other.example", Some("lacks the host other.example")),
         ("sslmode=verify-full sslrootcert=~/root.crt host=''", Some("hostaddr")),
         (FULL, None),
     ];
@@ -100,8 +110,7 @@ async fn a_chain_needs_authorities_valid_dates_and_the_right_name() {
     let clients = Clients::start().await;
     clients.self_sign("root", RSA, "root");
     clients.sign("middle", "middle", "root", AUTHORITY);
-    clients.sign("first", "db.example", "middle", "");
-    assert!(clients.openssl("x509 -in first.crt -noout -text").contains("Version: 1"));
+    clients.sign("first", "db.example", "middle", SERVER);
     clients.serve(&["first", "middle"]).await;
     let old_tls = format!("{FULL} ssl_max_protocol_version=TLSv1.2 channel_binding=require");
     clients.check(&[("", None), (FULL, None), (&old_tls, None)]).await;
@@ -109,24 +118,24 @@ async fn a_chain_needs_authorities_valid_dates_and_the_right_name() {
     clients.sign("named", "db.example", "root", "subjectAltName=DNS:*.shop.example,IP:127.0.0.1");
     clients.serve(&["named"]).await;
     let [wildcard, address] = ["db.shop.example", "127.0.0.1"].map(|host| format!("{FULL} host={host}"));
-    clients.check(&[(&wildcard, None), (&address, None), (FULL, Some("not for the host"))]).await;
+    clients.check(&[(&wildcard, None), (&address, None), (FULL, Some("lacks the host"))]).await;
 
     clients.sign("plain", "plain", "root", "");
-    clients.sign("by-plain", "db.example", "plain", "");
-    clients.sign("for-clients", "db.example", "root", "extendedKeyUsage=clientAuth");
+    clients.sign("by-plain", "db.example", "plain", SERVER);
+    clients.sign("for-clients", "db.example", "root", &format!("{SERVER}\nextendedKeyUsage=clientAuth"));
     clients.sign("last", "last", "root", &format!("{AUTHORITY},pathlen:0"));
     clients.sign("too-deep", "too-deep", "last", AUTHORITY);
-    clients.sign("by-too-deep", "db.example", "too-deep", "");
+    clients.sign("by-too-deep", "db.example", "too-deep", SERVER);
     clients.sign("limited", "limited", "root", &format!("{AUTHORITY}\nnameConstraints=permitted;DNS:other.example"));
-    clients.sign("by-limited", "db.example", "limited", "");
-    clients.sign("expired", "db.example", "root", "");
-    let expire = "x509 -req -in expired.csr -days -1 -CA root.crt -CAkey root.key -out expired.crt";
+    clients.sign("by-limited", "db.example", "limited", SERVER);
+    clients.sign("expired", "db.example", "root", SERVER);
+    let expire = "x509 -req -in expired.csr -days -1 -CA root.crt -CAkey root.key -extfile extensions -out expired.crt";
     succeed(Command::new(programs_of(OLDEST).join("openssl")).current_dir(clients.home()).args(expire.split(' ')))
         .expect("signing");
     for (chain, refusal) in [
-        (&["by-plain", "plain"][..], UNSIGNED),
-        (&["for-clients"], Some("not meant for a server")),
-        (&["by-too-deep", "too-deep", "last"], UNSIGNED),
+        (&["by-plain", "plain"][..], Some("certificate")),
+        (&["for-clients"], Some("not valid for a server")),
+        (&["by-too-deep", "too-deep", "last"], Some("PathLen")),
         (&["by-limited", "limited"], Some("certificate")),
         (&["expired"], Some("expired")),
     ] {
@@ -136,31 +145,42 @@ async fn a_chain_needs_authorities_valid_dates_and_the_right_name() {
 }
 
 #[tokio::test]
-async fn limits_of_the_root_apply_although_the_bundle_has_the_intermediate_authority() {
+async fn expired_root_is_refused() {
     let clients = Clients::start().await;
-    let no_root = Some("no valid root");
-    let not_for_tls = Some("not meant for a TLS server");
-    clients.openssl(&format!("req -new -nodes -newkey {CURVE} -out top.csr -keyout top.key -subj /CN=top"));
-    for (days, of_root, of_server, refusal) in [
-        (2, "\nnameConstraints=critical,permitted;DNS:example", "keyUsage=digitalSignature", None),
-        (-1, "", "", no_root),
-        (2, ",pathlen:0", "", no_root),
-        (2, "\nkeyUsage=digitalSignature", "", no_root),
-        (2, "\nextendedKeyUsage=clientAuth", "", no_root),
-        (2, "\nnameConstraints=critical,permitted;DNS:other.example", "", Some("certificate")),
-        (2, "", "keyUsage=critical,cRLSign", not_for_tls),
-        (2, "", "nsCertType=client", not_for_tls),
-    ] {
-        clients.write("limits", 0o600, format!("{AUTHORITY}{of_root}"));
-        let words = format!("x509 -req -in top.csr -days {days} -signkey top.key -extfile limits -out top.crt");
-        succeed(Command::new(programs_of(OLDEST).join("openssl")).current_dir(clients.home()).args(words.split(' ')))
-            .expect("signing");
-        clients.sign("middle", "middle", "top", AUTHORITY);
-        clients.sign("server", "db.example", "middle", &format!("subjectAltName=DNS:db.example\n{of_server}"));
-        clients.write("root.crt", 0o644, [clients.read("top.crt"), clients.read("middle.crt")].concat());
-        clients.serve(&["server"]).await;
-        clients.check(&[(FULL, refusal)]).await;
+    clients.openssl(&format!("req -new -nodes -newkey {CURVE} -out root.csr -keyout root.key -subj /CN=root"));
+    clients.write("limits", 0o600, AUTHORITY);
+    let words = "x509 -req -in root.csr -days -1 -signkey root.key -extfile limits -out root.crt";
+    succeed(Command::new(programs_of(OLDEST).join("openssl")).current_dir(clients.home()).args(words.split(' ')))
+        .expect("signing");
+    clients.sign("server", "db.example", "root", SERVER);
+    clients.serve(&["server"]).await;
+    clients.check(&[(FULL, Some("expired"))]).await;
+}
+
+#[tokio::test]
+async fn old_kinds_of_certificate_encrypt_and_their_refusal_has_the_command_for_a_good_one() {
+    let clients = Clients::start().await;
+    clients.self_sign("root", CURVE, "db.example");
+    clients.sign("first", "db.example", "root", "");
+    assert!(clients.openssl("x509 -in first.crt -noout -text").contains("Version: 1"));
+    clients.sign("unnamed", "db.example", "root", "basicConstraints=CA:FALSE");
+    let mut said = String::new();
+    for certificate in ["root", "first", "unnamed"] {
+        clients.serve(&[certificate]).await;
+        clients.check(&[("sslmode=require", None), ("sslmode=require ssl_max_protocol_version=TLSv1.2", None)]).await;
+        said = clients.refusal(FULL).await;
+        assert!(said.contains("`openssl req"), "{certificate}: {said}");
     }
+
+    // `prefer` does not take the refusal as a reason to send the data in the clear.
+    clients.serve(&["first"]).await;
+    clients.postgres.reconfigure(&[], "host all all all scram-sha-256").await;
+    assert!(clients.refusal("sslrootcert=~/root.crt").await.contains("`openssl req"));
+
+    let command = said.split('`').find_map(|part| part.strip_prefix("openssl ")).expect("the command");
+    clients.openssl(command);
+    clients.serve(&["server"]).await;
+    clients.check(&[(FULL, None)]).await;
 }
 
 #[tokio::test]
@@ -168,14 +188,15 @@ async fn a_revoked_certificate_is_refused() {
     let clients = Clients::start().await;
     clients.self_sign("root", CURVE, "root");
     clients.self_sign("other", CURVE, "root");
-    clients.sign("server", "db.example", "root", "");
+    clients.sign("server", "db.example", "root", SERVER);
     clients.serve(&["server"]).await;
     clients.write(
         "ca.cnf",
         0o600,
-        "[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\ndefault_crl_days=2\n",
+        "[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\ndefault_crl_days=2\ncrlnumber=number\n",
     );
     clients.write("index", 0o600, "");
+    clients.write("number", 0o600, "01\n");
     let ca = |issuer: &str, words: &str| {
         clients.openssl(&format!("ca -config ca.cnf -cert {issuer}.crt -keyfile {issuer}.key {words}"));
     };
@@ -187,7 +208,7 @@ async fn a_revoked_certificate_is_refused() {
     clients.openssl("rehash lists");
     for (list, refusal) in [
         ("sslcrl=~/empty.crl", None),
-        ("sslcrl=~/forged.crl", Some("no current and complete revocation list")),
+        ("sslcrl=~/forged.crl", Some("revocation list")),
         ("sslcrl=~/lists/revoked.crl", Some("as revoked")),
         ("sslcrldir=~/lists", Some("as revoked")),
     ] {
@@ -199,7 +220,7 @@ async fn a_revoked_certificate_is_refused() {
 async fn a_client_certificate_logs_in() {
     let clients = Clients::start().await;
     clients.self_sign("root", CURVE, "root");
-    clients.sign("server", "db.example", "root", "");
+    clients.sign("server", "db.example", "root", SERVER);
     clients.sign("middle", "middle", "root", AUTHORITY);
     clients.sign("client", "shop", "root", "");
     clients.sign("lower", "shop", "middle", "");

@@ -132,6 +132,8 @@ impl Destination {
         // A server that is only busy or starting is no reason to give up the encryption.
         let with_tls = match (mode, &encryption, &first) {
             (Mode::Allow, _, Setback::Fatal(_)) => true,
+            // psql may accept a certificate that rustls refuses, and would then keep the encryption.
+            (Mode::Prefer, Encryption::Offered, _) if self.tls.checks_server() => return Err(first),
             (Mode::Prefer, Encryption::Offered, _) | (Mode::Prefer, Encryption::Established, Setback::Fatal(_)) => {
                 false
             }

@@ -1,5 +1,6 @@
 //! The files that say which servers are trusted: certificate authorities, and their revocation lists.
 
+use super::parse;
 use crate::{destination::settings::Settings, error::Error};
 use std::{
     fs,
@@ -47,12 +48,17 @@ impl Trust {
     }
 
     pub fn load(&self) -> Result<Authorities, String> {
-        let roots = match &self.roots {
+        let mut roots: Vec<CertificateDer<'static>> = match &self.roots {
             Some(file) => objects("sslrootcert", file)?,
             None => rustls_native_certs::load_native_certs().certs,
         };
         if roots.is_empty() {
             return Err("this system has no certificate authorities; name the server's in sslrootcert".into());
+        }
+        // rustls ignores the dates of a root.
+        roots.retain(|root| parse(root).is_ok_and(|root| root.validity().is_valid()));
+        if roots.is_empty() {
+            return Err("each certificate authority of sslrootcert has expired, or is not valid".into());
         }
         let mut lists = self.list.as_ref().map(|file| objects("sslcrl", file)).transpose()?.unwrap_or_default();
         if let Some(directory) = &self.list_directory {

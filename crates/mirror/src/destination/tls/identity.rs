@@ -1,8 +1,8 @@
 //! The client certificate and its key.
 
 use super::{
-    chain,
     files::{self, unusable},
+    parse,
 };
 use crate::{destination::settings::Settings, error::Error};
 use pkcs5::{
@@ -62,7 +62,7 @@ impl Identity {
         let key = self.decode(files::read("sslkey", &self.key)?).map_err(refuse)?;
         let key = any_supported_type(&key)
             .map_err(|_| refuse("it must be an ECDSA or Ed25519 key, or an RSA key with at least 2,048 bits"))?;
-        let first = chain::parse(&certificates[0]).map_err(|reason| unusable("sslcert", &self.certificate, reason))?;
+        let first = parse(&certificates[0]).map_err(|reason| unusable("sslcert", &self.certificate, reason))?;
         if key.public_key().is_some_and(|public| public.as_ref() != first.public_key().raw) {
             return Err(refuse("it does not belong to the first certificate in sslcert"));
         }

@@ -2,7 +2,6 @@
 //!
 //! The files are read for each connection, so that certificates can be renewed while the mirror runs.
 
-mod chain;
 mod files;
 mod identity;
 mod verifier;
@@ -23,7 +22,10 @@ use tokio_rustls::{
     rustls::{self, ClientConfig, SupportedProtocolVersion, crypto, pki_types::ServerName, version},
 };
 use verifier::Verifier;
-use x509_parser::oid_registry as oid;
+use x509_parser::{
+    oid_registry as oid,
+    prelude::{FromDer, X509Certificate},
+};
 
 /// The message `SSLRequest` of PostgreSQL's protocol.
 const REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
@@ -108,7 +110,7 @@ impl Tls {
     pub async fn handshake(&self, socket: Box<dyn Stream>, host: &Host) -> Result<Transport, Setback> {
         // The files were in order at the start, so somebody may be replacing them.
         let (mut config, offer) = self.config(host).map_err(Setback::Down)?;
-        // rustls sends no name for an address. The verifier has the name of the host itself.
+        // rustls sends no name for an address. No certificate is for this one.
         let address = || ServerName::from(std::net::Ipv4Addr::UNSPECIFIED);
         let name = ServerName::try_from(host.name.clone()).unwrap_or_else(|_| address());
         (config.alpn_protocols, config.enable_sni) = (vec![PROTOCOL.to_vec()], self.sends_name);
@@ -122,6 +124,10 @@ impl Tls {
         Ok(Transport { stream: Box::new(stream), end_point, has_certificate: offer.is_taken() })
     }
 
+    pub fn checks_server(&self) -> bool {
+        self.trust.is_some()
+    }
+
     pub fn check_client_certificate(&self, transport: &Transport) -> Result<(), Setback> {
         if self.needs_identity && !transport.has_certificate {
             let text = "sslcertmode demands a client certificate, but PostgreSQL asks for none, or sslcert has none";
@@ -132,11 +138,8 @@ impl Tls {
 
     fn config(&self, host: &Host) -> Result<(ClientConfig, Arc<Offer>), String> {
         let provider = Arc::new(crypto::aws_lc_rs::default_provider());
-        let verifier = Verifier {
-            authorities: self.trust.as_ref().map(Trust::load).transpose()?,
-            name: (self.mode == Mode::VerifyFull).then(|| host.name.clone()),
-            algorithms: provider.signature_verification_algorithms,
-        };
+        let authorities = self.trust.as_ref().map(Trust::load).transpose()?;
+        let verifier = Verifier::new(authorities, &host.name, self.mode == Mode::VerifyFull, &provider)?;
         let offer = Arc::new(Offer::new(self.identity.as_ref().map(Identity::load).transpose()?));
         let builder = ClientConfig::builder_with_provider(provider).with_protocol_versions(&self.versions);
         let builder = builder.map_err(|error: rustls::Error| format!("TLS: {error}"))?.dangerous();
@@ -179,9 +182,13 @@ fn versions(settings: &Settings) -> Result<Vec<&'static SupportedProtocolVersion
     Ok(versions)
 }
 
+fn parse(der: &[u8]) -> Result<X509Certificate<'_>, &'static str> {
+    X509Certificate::from_der(der).map(|(_, certificate)| certificate).map_err(|_| "it is not in the format X.509")
+}
+
 /// The value `tls-server-end-point` of RFC 5929: the certificate's hash, by the function of its own signature.
 fn end_point(certificate: &[u8]) -> Option<Vec<u8>> {
-    let signature = chain::parse(certificate).ok()?.signature_algorithm.algorithm;
+    let signature = parse(certificate).ok()?.signature_algorithm.algorithm;
     let functions = [
         (oid::OID_PKCS1_SHA1WITHRSA, &digest::SHA256),
         (oid::OID_PKCS1_SHA256WITHRSA, &digest::SHA256),

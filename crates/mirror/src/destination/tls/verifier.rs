@@ -1,26 +1,60 @@
-//! Decides whether the server's certificate is accepted, and checks that the server has its key.
+//! Applies `sslmode` to the verifier of rustls, and explains its refusals.
 
-use super::{
-    chain::{self, Chains},
-    files::Authorities,
-};
-use std::net::IpAddr;
+use super::{files::Authorities, parse};
+use std::sync::Arc;
 use tokio_rustls::rustls::{
     self, CertificateError, DigitallySignedStruct, RootCertStore, SignatureScheme,
-    client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-    crypto::{self, WebPkiSupportedAlgorithms},
-    pki_types::{CertificateDer, ServerName, UnixTime},
-    server::ParsedCertificate,
+    client::{
+        WebPkiServerVerifier,
+        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+    },
+    crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms},
+    pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime},
 };
-use x509_parser::prelude::{GeneralName, X509Certificate, X509Version};
+use webpki::RawPublicKeyEntity;
 
 #[derive(Debug)]
 pub(super) struct Verifier {
-    /// Without authorities, any certificate is accepted.
-    pub authorities: Option<Authorities>,
-    /// The host that the certificate must name.
-    pub name: Option<String>,
-    pub algorithms: WebPkiSupportedAlgorithms,
+    /// Without it, any certificate is accepted.
+    chains: Option<Arc<WebPkiServerVerifier>>,
+    host: String,
+    checks_name: bool,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl Verifier {
+    pub fn new(
+        authorities: Option<Authorities>,
+        host: &str,
+        checks_name: bool,
+        provider: &Arc<CryptoProvider>,
+    ) -> Result<Self, String> {
+        let chains = authorities.map(|authorities| chain_verifier(authorities, provider)).transpose()?;
+        Ok(Self { chains, host: host.into(), checks_name, algorithms: provider.signature_verification_algorithms })
+    }
+
+    fn explain(&self, error: &CertificateError) -> String {
+        use CertificateError as E;
+        let host = if self.host.is_empty() { "HOST" } else { &self.host };
+        let kind = if host.parse::<std::net::IpAddr>().is_ok() { "IP" } else { "DNS" };
+        let reason = match error {
+            E::UnknownIssuer | E::BadSignature | E::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+                return "no certificate authority of sslrootcert has signed it".into();
+            }
+            E::Revoked => return "sslcrl or sslcrldir lists it or its authority as revoked".into(),
+            E::UnknownRevocationStatus | E::ExpiredRevocationListContext { .. } => {
+                return "sslcrl and sslcrldir have no current revocation list of its authority".into();
+            }
+            E::NotValidForNameContext { .. } => format!("its subjectAltName lacks the host {host}"),
+            E::Expired | E::ExpiredContext { .. } => "it has expired".into(),
+            other => format!("it is not valid for a server ({other})"),
+        };
+        format!(
+            "{reason}. This command makes a good one with your authority's root.crt and root.key: `openssl req -x509 \
+             -newkey rsa:2048 -nodes -days 365 -CA root.crt -CAkey root.key -subj /CN={host} -addext \
+             basicConstraints=CA:FALSE -addext subjectAltName={kind}:{host} -keyout server.key -out server.crt`"
+        )
+    }
 }
 
 impl ServerCertVerifier for Verifier {
@@ -29,37 +63,23 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
+        ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let Some(Authorities { roots, lists }) = &self.authorities else { return Ok(ServerCertVerified::assertion()) };
-        let (leaf, algorithms) = (chain::parse(certificate).map_err(refuse)?, self.algorithms.all);
-        let seconds = now.as_secs().cast_signed();
-        let chains = Chains { roots: readable(roots), sent: readable(intermediates), now: seconds, algorithms };
-        let chain = chains.find(&leaf).map_err(refuse)?;
-        if !lists.is_empty() {
-            chains.check_revocation(&chain, lists).map_err(refuse)?;
-        }
-        if let Some(name) = self.name.as_ref().filter(|name| !is_for(&leaf, name)) {
-            return Err(refuse(&format!("it is not for the host {name}")));
-        }
-        // webpki must agree wherever it can read the certificate. Only it checks an authority's constraints on names.
-        let is_constrained = chain.iter().any(|link| !matches!(link.name_constraints(), Ok(None)));
-        if is_constrained || (leaf.version() == X509Version::V3 && !leaf.is_ca() && chain.len() > 1) {
-            let (parsed, mut store) = (ParsedCertificate::try_from(certificate)?, RootCertStore::empty());
-            // Only the root is an anchor, because webpki applies no constraint from above an anchor.
-            let mut links: Vec<CertificateDer<'_>> = chain.iter().map(|link| link.as_raw().into()).collect();
-            store.add_parsable_certificates(links.pop());
-            rustls::client::verify_server_cert_signed_by_trust_anchor(&parsed, &store, &links, now, algorithms)?;
-            // The constraints do not cover the common name.
-            if is_constrained && self.name.is_some() {
-                rustls::client::verify_server_name(&parsed, server_name)?;
+        let Some(chains) = &self.chains else { return Ok(ServerCertVerified::assertion()) };
+        match chains.verify_server_cert(certificate, intermediates, server_name, ocsp_response, now) {
+            // rustls checks the name last, so the chain is good.
+            Err(rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext { .. }))
+                if !self.checks_name =>
+            {
+                Ok(ServerCertVerified::assertion())
             }
-            if is_constrained && has_host_only_as_common_name(&leaf) {
-                return Err(refuse("its authority limits host names, so it needs its own in subjectAltName"));
+            Err(rustls::Error::InvalidCertRevocationList(error)) => {
+                Err(refuse(&format!("the revocation list of its authority is not valid ({error:?})")))
             }
+            Err(rustls::Error::InvalidCertificate(error)) => Err(refuse(&self.explain(&error))),
+            other => other,
         }
-        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -68,11 +88,14 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let signer = chain::parse(certificate).map_err(refuse)?;
-        let mut schemes = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
-        match schemes.any(|(_, algorithms)| chain::is_signed(&signer, algorithms, message, signed.signature())) {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(CertificateError::BadSignature.into()),
+        let key = public_key(certificate)?;
+        let key = RawPublicKeyEntity::try_from(&key).map_err(|_| CertificateError::BadEncoding)?;
+        let schemes = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
+        let mut algorithms = schemes.flat_map(|(_, algorithms)| *algorithms);
+        if algorithms.any(|algorithm| key.verify_signature(*algorithm, message, signed.signature()).is_ok()) {
+            Ok(HandshakeSignatureValid::assertion())
+        } else {
+            Err(CertificateError::BadSignature.into())
         }
     }
 
@@ -82,8 +105,7 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let key = chain::parse(certificate).map_err(refuse)?.public_key().raw.to_vec();
-        crypto::verify_tls13_signature_with_raw_key(message, &key.into(), signed, &self.algorithms)
+        crypto::verify_tls13_signature_with_raw_key(message, &public_key(certificate)?, signed, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -91,62 +113,29 @@ impl ServerCertVerifier for Verifier {
     }
 }
 
+fn chain_verifier(
+    Authorities { roots, lists }: Authorities,
+    provider: &Arc<CryptoProvider>,
+) -> Result<Arc<WebPkiServerVerifier>, String> {
+    let mut store = RootCertStore::empty();
+    store.add_parsable_certificates(roots);
+    if store.is_empty() {
+        return Err("no certificate authority of sslrootcert can be read".into());
+    }
+    let builder = WebPkiServerVerifier::builder_with_provider(Arc::new(store), provider.clone());
+    builder.with_crls(lists).enforce_revocation_expiration().build().map_err(|error| {
+        format!(
+            "a list of sslcrl or sslcrldir cannot be used ({error}); `openssl ca -gencrl` makes a good one if its \
+             configuration has `crlnumber`"
+        )
+    })
+}
+
+/// The handshake is checked with the key alone, so that a certificate of X.509 version 1 still gives encryption.
+fn public_key<'a>(certificate: &'a CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDer<'a>, rustls::Error> {
+    Ok(parse(certificate).map_err(refuse)?.tbs_certificate.subject_pki.raw.into())
+}
+
 fn refuse(reason: &str) -> rustls::Error {
     rustls::Error::General(format!("the server's certificate is refused, because {reason}"))
-}
-
-fn readable<'a>(certificates: &'a [CertificateDer<'_>]) -> Vec<X509Certificate<'a>> {
-    certificates.iter().filter_map(|der| chain::parse(der).ok()).collect()
-}
-
-fn has_host_only_as_common_name(certificate: &X509Certificate<'_>) -> bool {
-    let alternatives = certificate.subject_alternative_name().ok().flatten();
-    let mut alternatives = alternatives.iter().flat_map(|names| &names.value.general_names);
-    let mut common_names = certificate.subject().iter_common_name().filter_map(|name| name.as_str().ok());
-    common_names.any(|name| name.contains('.')) && !alternatives.any(|name| matches!(name, GeneralName::DNSName(_)))
-}
-
-/// The rule of libpq: the common name counts only if no alternative name is of the host's kind, name or address.
-fn is_for(certificate: &X509Certificate<'_>, host: &str) -> bool {
-    let Ok(alternatives) = certificate.subject_alternative_name() else { return false };
-    let address = host.parse().ok().map(|address| match address {
-        IpAddr::V4(address) => address.octets().to_vec(),
-        IpAddr::V6(address) => address.octets().to_vec(),
-    });
-    let mut has_own_kind = false;
-    for name in alternatives.iter().flat_map(|names| &names.value.general_names) {
-        match name {
-            GeneralName::DNSName(pattern) if matches(pattern, host) => return true,
-            GeneralName::IPAddress(octets) if address.as_deref() == Some(*octets) => return true,
-            GeneralName::DNSName(_) => has_own_kind |= address.is_none(),
-            GeneralName::IPAddress(_) => has_own_kind |= address.is_some(),
-            GeneralName::Invalid(..) => has_own_kind = true,
-            _ => {}
-        }
-    }
-    let common_name = certificate.subject().iter_common_name().next().and_then(|name| name.as_str().ok());
-    !has_own_kind && common_name.is_some_and(|pattern| matches(pattern, host))
-}
-
-/// A leading `*.` stands for exactly one label.
-fn matches(pattern: &str, host: &str) -> bool {
-    match (pattern.strip_prefix("*."), host.split_once('.')) {
-        (Some(domain), Some((label, rest))) => {
-            !label.is_empty() && !rest.is_empty() && domain.eq_ignore_ascii_case(rest)
-        }
-        _ => pattern.eq_ignore_ascii_case(host),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::matches;
-
-    #[test]
-    fn a_wildcard_stands_for_one_label() {
-        assert!(matches("*.example.org", "DB.Example.org") && matches("DB", "db"));
-        for host in ["example.org", ".example.org", "a.db.example.org", "db.example.org.uk"] {
-            assert!(!matches("*.example.org", host), "{host}");
-        }
-    }
 }
