@@ -62,6 +62,19 @@ async def test_the_client_trusts_whom_it_is_told_to(node, tmp_path):
     await stranger.close()
 
 
+def test_file_of_the_variable_is_trusted_or_named_in_the_error(node, tmp_path, monkeypatch):
+    certificate, saved = (tmp_path / "ca.crt").read_text(), tmp_path / "saved.crt"
+    monkeypatch.setenv("QUORATE_CA_FILE", str(saved))
+    saved.write_text(certificate, encoding="utf-8-sig", newline="\r\n")
+    app = Quorate(node)
+    app.sync.documents.put("notes", "one", 1)
+    assert app.sync.documents.get("notes", "one") == 1
+    app.sync.close()
+    saved.write_text(certificate, encoding="utf-16")
+    with pytest.raises(ValueError, match=r"saved\.crt has no certificate in PEM form; save it as UTF-8"):
+        Quorate(node).sync.documents.get("notes", "one")
+
+
 def both_kinds(app):
     """The asynchronous and the blocking form of `documents.put`, both as coroutine functions."""
     return app.documents.put, lambda *args: asyncio.to_thread(app.sync.documents.put, *args)

@@ -3,12 +3,8 @@
 from __future__ import annotations
 
 import os
-import re
 import ssl
 from collections.abc import Sequence
-from pathlib import Path
-
-_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
 
 
 def trust_for(nodes: Sequence[str], verify: ssl.SSLContext | bool) -> ssl.SSLContext | bool:
@@ -19,10 +15,8 @@ def trust_for(nodes: Sequence[str], verify: ssl.SSLContext | bool) -> ssl.SSLCon
     if verify is not True or not path:
         return verify
     try:
-        content = Path(path).read_bytes()
-        text = content.decode("utf-16" if content[:2] in (b"\xff\xfe", b"\xfe\xff") else "latin-1")
-        if certificates := _CERTIFICATE.findall(text):
-            return ssl.create_default_context(cadata="\n".join(certificates))
-    except (OSError, ValueError, TypeError) as error:
+        return ssl.create_default_context(cafile=path)
+    except ssl.SSLError as error:
+        raise ValueError(f"QUORATE_CA_FILE = {path} has no certificate in PEM form; save it as UTF-8") from error
+    except OSError as error:
         raise ValueError(f"QUORATE_CA_FILE = {path} cannot be used: {error}") from error
-    raise ValueError(f"QUORATE_CA_FILE = {path} has no certificate in PEM form")
