@@ -200,7 +200,7 @@ impl Wanted {
 /// Reads a plan file. An error is one line that names the file, the position and the fix.
 pub(crate) fn read_toml<T: DeserializeOwned>(path: &Path) -> Result<T, String> {
     let shown = path.display();
-    let text = std::fs::read_to_string(path).map_err(|error| format!("--plan {shown}: {error}"))?;
+    let text = quorate_net::files::text::read(path).map_err(|error| format!("--plan {shown}: {error}"))?;
     toml::from_str(&text).map_err(|error| {
         let line = error.span().map_or(1, |span| text[..span.start.min(text.len())].matches('\n').count() + 1);
         format!("--plan {shown}, line {line}: {}", error.message().replace('\n', " "))
@@ -270,6 +270,14 @@ mod tests {
     fn read(text: &str) -> Result<Plan, String> {
         let wanted: Wanted = toml::from_str(text).map_err(|error| error.message().to_owned())?;
         wanted.decide(1)
+    }
+
+    #[test]
+    fn plan_in_utf16_is_read() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let bytes: Vec<u8> = "\u{feff}nodes = 5\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        std::fs::write(&file, bytes).expect("writing");
+        assert_eq!(read_toml::<Wanted>(file.path()).expect("a plan").nodes, Some(5));
     }
 
     #[test]

@@ -16,17 +16,11 @@ pub fn read(path: &Path) -> io::Result<String> {
 /// # Errors
 /// The bytes have another encoding. The error quotes none of them, because they may be a secret.
 pub fn decode(bytes: &[u8]) -> io::Result<String> {
-    let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => str::from_utf8(rest).ok().map(str::to_owned),
-    };
-    text.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "the text is not in UTF-8; save it as UTF-8"))
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
-    let (pairs, []) = bytes.as_chunks() else { return None };
-    char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<_, _>>().ok()
+    let (text, _, has_errors) = encoding_rs::UTF_8.decode(bytes);
+    if has_errors {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "the text is not in UTF-8; save it as UTF-8"));
+    }
+    Ok(text.into_owned())
 }
 
 #[cfg(test)]

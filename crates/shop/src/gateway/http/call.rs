@@ -9,6 +9,7 @@ use crate::{
 };
 use bytes::Bytes;
 use hyper::Method;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// One request, before headers.
 #[derive(Debug)]
@@ -125,17 +126,14 @@ impl Form {
 
 /// The form serializer of the WHATWG URL standard.
 fn form_encoded(text: &str) -> String {
-    encoded(text, |byte| byte.is_ascii_alphanumeric() || b"*-._".contains(&byte)).replace("%20", "+")
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'*').remove(b'-').remove(b'.').remove(b'_');
+    utf8_percent_encode(text, ESCAPED).to_string().replace("%20", "+")
 }
 
 /// Escapes `text` as one segment of a path, or as a value in a query.
 pub fn escaped(text: &str) -> String {
-    encoded(text, |byte| byte.is_ascii_alphanumeric() || b"-._~:".contains(&byte))
-}
-
-fn encoded(text: &str, plain: impl Fn(u8) -> bool) -> String {
-    let character = |byte: u8| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") };
-    text.bytes().map(character).collect()
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b':');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 #[cfg(test)]
