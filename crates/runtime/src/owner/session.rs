@@ -47,6 +47,8 @@ const QUORUM_PATIENCE: Duration = Duration::from_millis(400);
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
 /// A hand-over or a seal has failed if the session still exists this long after it.
 const END_PATIENCE: Duration = Duration::from_secs(2);
+/// Maximum size of the payloads in a shard's outbox, which each replica keeps in memory.
+const OUTBOX_BYTES_MAX: usize = 256 << 20;
 
 pub struct Session {
     pub shard: ShardId,
@@ -94,6 +96,8 @@ pub struct Session {
     admission: Arc<Semaphore>,
     /// Maximum size of the changes that wait for a checkpoint. Clients wait if there are more.
     dirty_bytes_max: usize,
+    /// Maximum size of the payloads in the outbox. Clients are refused if there are more.
+    outbox_bytes_max: usize,
     /// `None` without `node.memory_max`.
     large_commands: Option<LargeCommands>,
     pub(super) large_decisions: LargeDecisions,
@@ -167,6 +171,7 @@ impl Session {
             others,
             admission: Arc::new(Semaphore::new(options.commands_in_flight)),
             dirty_bytes_max,
+            outbox_bytes_max: dirty_bytes_in_share.min(OUTBOX_BYTES_MAX),
             large_decisions: LargeDecisions::new(dirty_bytes_max),
             large_commands: backlog_bytes_max.map(LargeCommands::new),
             options,
@@ -378,7 +383,7 @@ impl Session {
         if request.cause != Cause::Client || is_lease(&request.key) {
             return Ok(None);
         }
-        if self.machine.outbox_len() >= self.options.outbox {
+        if self.machine.look(|state| state.is_outbox_full(self.options.outbox, self.outbox_bytes_max)) {
             return Err("shard.outbox");
         }
         if self.machine.dirty_bytes() >= self.dirty_bytes_max {

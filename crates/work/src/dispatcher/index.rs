@@ -3,7 +3,7 @@
 use super::{
     leasable::Leasable,
     notes::{self, Unsaved},
-    open_queue::{OpenQueue, Seen},
+    open_queue::{LEASED_MAX, OpenQueue, Seen},
     window::{ENTRIES_MAX, Window},
 };
 use crate::tasks::rows::DUE;
@@ -12,7 +12,7 @@ use std::{collections::HashMap, marker::PhantomData, sync::Arc};
 
 /// Maximum number of queues in memory. Unused ones are dropped, and read again when they are needed.
 const QUEUES_MAX: usize = 4096;
-/// Maximum number of ready tasks that all queues keep in memory, in equal parts.
+/// Maximum number of ready tasks that all queues keep in memory, in equal parts, and of workers.
 const READY_MAX: usize = 8 * ENTRIES_MAX;
 /// The queues return to their parts after this many uses of the index.
 const LIMIT_INTERVAL: usize = 64;
@@ -22,7 +22,7 @@ pub struct Index<E> {
     /// The queues that clients or workers have asked for.
     queues: HashMap<Arc<str>, OpenQueue>,
     pub unsaved: Unsaved,
-    /// Number of uses since the ready tasks were limited.
+    /// Number of uses since the queues were limited.
     uses: usize,
     of: PhantomData<E>,
 }
@@ -67,7 +67,7 @@ impl<E: Leasable> Index<E> {
 
     /// Returns `true` if the next time to wake a task may have changed.
     pub fn update(&mut self, shard: &OwnedShard, id: &Arc<str>, seen: Seen) -> bool {
-        self.limit_ready();
+        self.limit_queues();
         let next = self.due.lowest();
         self.due.set(id, seen.due);
         if let Some((name, queue)) = E::queue_of(id).and_then(|name| Some((name, self.queues.get_mut(name)?))) {
@@ -110,21 +110,24 @@ impl<E: Leasable> Index<E> {
         if self.queues.len() >= QUEUES_MAX && !self.queues.contains_key(name) {
             self.queues.retain(|_, queue| queue.is_in_use());
         }
-        self.limit_ready();
+        self.limit_queues();
         let queue = self.queues.entry(name.into()).or_default();
         queue.read::<E>(shard, name)?;
         Ok(queue)
     }
 
-    fn limit_ready(&mut self) {
+    fn limit_queues(&mut self) {
         self.uses += 1;
         // The more queues there are, the longer it takes to visit them.
         if self.uses >= LIMIT_INTERVAL.max(self.queues.len() / 16) {
             self.uses = 0;
             let part = READY_MAX / self.queues.len().max(1);
             if part < ENTRIES_MAX {
-                self.queues.values_mut().for_each(|queue| queue.limit_ready(part));
+                self.queues.values_mut().for_each(|queue| queue.limit_entries(part));
             }
+            let leased: usize = self.queues.values().map(|queue| queue.running.count()).sum();
+            let part = (leased >= LEASED_MAX).then(|| LEASED_MAX / self.queues.len());
+            self.queues.values_mut().for_each(|queue| queue.limit_leases(part));
         }
     }
 

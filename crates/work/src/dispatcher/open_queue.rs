@@ -32,8 +32,8 @@ use std::{
 };
 use tokio::{sync::Notify, time::Instant};
 
-/// Maximum number of leased tasks per queue.
-const LEASED_MAX: usize = 100_000;
+/// Maximum number of leased tasks per queue. With so many in a shard, its queues share that number equally.
+pub const LEASED_MAX: usize = 100_000;
 /// Maximum size of the payloads in one answer.
 const LEASE_BYTES_MAX: usize = 512 << 10;
 /// Maximum number of tasks that are skipped while the index is locked: they are purged, or past their deadline.
@@ -61,6 +61,8 @@ pub struct OpenQueue {
     /// A task without a key that is being created.
     announced: Option<Arc<str>>,
     pub running: Running,
+    /// The queue's part of the leases, while its shard has too many.
+    leases_max: Option<usize>,
     /// Empty unless the queue limits its concurrency.
     pub stopping: Stopping,
     /// Tasks between [`OpenQueue::leased`] and their update. One may have been cancelled right after its lease.
@@ -207,11 +209,19 @@ impl OpenQueue {
         Ok(())
     }
 
-    /// Keeps at most this many ready tasks in memory. The others are read again when it is their turn.
-    pub fn limit_ready(&mut self, tasks_max: usize) {
-        self.ready.truncate(tasks_max);
+    /// Keeps at most this many ready tasks in memory, and as many workers. Other tasks are read again in their turn.
+    pub fn limit_entries(&mut self, entries_max: usize) {
+        self.ready.truncate(entries_max);
         self.ready.shrink();
-        self.turns.limit_positions(tasks_max);
+        self.turns.limit_positions(entries_max);
+        self.workers.truncate(entries_max);
+    }
+
+    /// No lease begins while the queue has this many. `None` ends that limit.
+    pub fn limit_leases(&mut self, leases_max: Option<usize>) {
+        if std::mem::replace(&mut self.leases_max, leases_max) != leases_max {
+            self.changed.notify_one();
+        }
     }
 
     pub fn is_in_use(&self) -> bool {
@@ -366,7 +376,8 @@ impl OpenQueue {
 
     /// The number of leases that may begin now, up to `max`. If the rate allows none, the time of the next one.
     fn allowed(&mut self, max: usize) -> Result<usize, Option<Instant>> {
-        let limit = self.settings.concurrency.map_or(LEASED_MAX, |limit| (limit as usize).min(LEASED_MAX));
+        let part = self.leases_max.unwrap_or(LEASED_MAX);
+        let limit = self.settings.concurrency.map_or(part, |limit| (limit as usize).min(part));
         let free = limit.saturating_sub(self.running.count() + self.leasing.len() + self.stopping.count());
         match self.settings.rate_per_second {
             _ if self.settings.paused || free == 0 => Err(None),
@@ -386,5 +397,20 @@ impl OpenQueue {
             return Ok(Some(id));
         }
         Ok(without_key.map(|(_, id)| id).inspect(|id| _ = self.ready.remove(id)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn queue_begins_no_lease_beyond_its_part() {
+        let mut queue = OpenQueue::default();
+        queue.leasing.extend(["a", "b"].map(|id| (Arc::from(id), None)));
+        for (part, allowed) in [(Some(5), Ok(3)), (Some(2), Err(None)), (None, Ok(10))] {
+            queue.limit_leases(part);
+            assert_eq!(queue.allowed(10), allowed);
+        }
     }
 }

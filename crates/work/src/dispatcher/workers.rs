@@ -29,7 +29,12 @@ impl Workers {
             return;
         }
         self.0.insert(name.to_owned(), at_ms);
-        if self.0.len() > WORKERS_MAX
+        self.truncate(WORKERS_MAX);
+    }
+
+    /// Drops the workers that have been silent longest.
+    pub fn truncate(&mut self, workers_max: usize) {
+        while self.0.len() > workers_max
             && let Some(oldest) = self.0.iter().min_by_key(|(_, seen_ms)| **seen_ms).map(|(name, _)| name.clone())
         {
             self.0.remove(&oldest);
@@ -65,5 +70,7 @@ mod tests {
         (0..=WORKERS_MAX as u64).for_each(|number| workers.see(&number.to_string(), number));
         let present = workers.present(&Tally::default(), 2000);
         assert_eq!((present.len(), present[0].name.as_str()), (WORKERS_MAX, "1"));
+        workers.truncate(1);
+        assert_eq!(Vec::from_iter(workers.0.into_values()), [WORKERS_MAX as u64]);
     }
 }

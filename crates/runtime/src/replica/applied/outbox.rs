@@ -65,6 +65,17 @@ pub(super) struct OutboxIndex {
     by_root: HashMap<u32, usize>,
     /// The lowest number of a tell.
     first_tell: Option<u64>,
+    /// Size of the commands and of the jobs' inputs.
+    payload_bytes: usize,
+}
+
+impl Delivery {
+    fn payload_bytes(&self) -> usize {
+        match self {
+            Self::Tell { command, .. } => command.bytes.len(),
+            Self::Task(queued) => queued.task.payload.len(),
+        }
+    }
 }
 
 impl QueuedTask {
@@ -114,12 +125,14 @@ impl AppliedState {
         if matches!(outgoing.delivery, Delivery::Tell { .. }) {
             self.outbox_index.first_tell = Some(self.outbox_index.first_tell.map_or(number, |first| first.min(number)));
         }
+        self.outbox_index.payload_bytes += outgoing.delivery.payload_bytes();
         let replaced = self.outbox.insert(number, outgoing);
         invariant!(replaced.is_none(), "NUMBERS-GO-ON: two effects have the number {number}");
     }
 
     pub fn drop_outgoing(&mut self, number: u64) {
         let Some(outgoing) = self.outbox.remove(&number) else { return };
+        self.outbox_index.payload_bytes -= outgoing.delivery.payload_bytes();
         if self.outbox_index.first_tell == Some(number) {
             // Numbers only rise, so this search passes each job at most once.
             let next = self.outbox.range(number..).find(|(_, later)| matches!(later.delivery, Delivery::Tell { .. }));
@@ -141,6 +154,11 @@ impl AppliedState {
     /// a late copy of a dead letter has no effect. Tasks do not count, because they can wait for months.
     pub fn first_waiting_tell(&self) -> u64 {
         self.outbox_index.first_tell.unwrap_or(self.meta.next_effect + 1)
+    }
+
+    /// True if the outbox has reached this number of effects, or this size of their payloads.
+    pub fn is_outbox_full(&self, effects_max: usize, bytes_max: usize) -> bool {
+        self.outbox.len() >= effects_max || self.outbox_index.payload_bytes >= bytes_max
     }
 
     /// Number of effects in the outbox with this root.

@@ -186,6 +186,18 @@ fn late_copy_of_a_dead_letter_has_no_effect_after_the_next_tell_although_a_task_
 }
 
 #[test]
+fn outbox_is_full_until_its_large_payloads_are_delivered() {
+    let mut state = state();
+    let job = || Effect::Task(quorate_entity::Task::new("mail", "tag", "x".repeat(600)));
+    entry(&mut state, 1, vec![change(Cause::Client, vec![job(), job(), tell()])]);
+    assert!(state.is_outbox_full(10, 1000) && !state.is_outbox_full(10, 2000) && state.is_outbox_full(3, 2000));
+    state.load().expect("readable");
+    assert!(state.is_outbox_full(10, 1000) && !state.is_outbox_full(10, 2000));
+    entry(&mut state, 2, vec![Item::EffectsDone(vec![1])]);
+    assert!(!state.is_outbox_full(10, 1000));
+}
+
+#[test]
 fn first_waiting_tell_skips_jobs_and_delivered_tells() {
     let (mut state, job) = (state(), || Effect::Task(quorate_entity::Task::new("mail", "tag", 7)));
     entry(&mut state, 1, vec![change(Cause::Client, vec![job(), tell(), tell(), job(), tell(), job()])]);
