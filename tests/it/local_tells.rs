@@ -94,6 +94,19 @@ async fn wait_outbox(cluster: &Cluster, count: usize, why: &str) {
     }
 }
 
+/// The name of the entity's owner. A node that was cut off knows none for a moment.
+async fn wait_owner(cluster: &Cluster, id: &str) -> String {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        let (status, _) = cluster.inspect("stop", id, Consistency::Linearizable).await.expect("it answers");
+        if let Some(owner) = cluster.members().into_iter().find(|member| Some(member.node) == status.owner) {
+            return owner.name;
+        }
+        assert!(Instant::now() < deadline, "{id} has no owner: {:?}", cluster.shards());
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
 async fn applied_index(cluster: &Cluster, id: &str) -> u64 {
     cluster.entity::<Stop>(id).state(Consistency::Linearizable).await.expect("it answers").applied_index
 }
@@ -125,9 +138,7 @@ async fn every_tell_takes_effect_once_while_owners_are_cut_off() {
     let network = Network::new();
     let cluster = Cluster::in_memory_over(network.clone(), 3).entity::<Stop>().start().await.expect("it starts");
     for round in 0..ROUNDS {
-        let (status, _) = cluster.inspect("stop", "a:1", Consistency::Linearizable).await.expect("it answers");
-        let members = cluster.members();
-        let owner = members.iter().find(|member| Some(member.node) == status.owner).expect("it has an owner");
+        let owner = wait_owner(&cluster, "a:1").await;
         let sending = (round * PARCELS..(round + 1) * PARCELS).map(|number| {
             let cluster = cluster.on_node(number as usize);
             tokio::spawn(async move { send(&cluster, number, &ROUTE).await })
@@ -135,10 +146,10 @@ async fn every_tell_takes_effect_once_while_owners_are_cut_off() {
         let sending: Vec<_> = sending.collect();
         // Some chains have begun by now.
         wait_seen(&cluster, "a:1", round * PARCELS..round * PARCELS + 1, 2, "the first one comes round").await;
-        network.isolate(&owner.name);
+        network.isolate(&owner);
         if round % 2 == 1 {
             // Another node owns the shard when this one is taken.
-            let survivor = cluster.on_node(usize::from(owner.name == "node-1"));
+            let survivor = cluster.on_node(usize::from(owner == "node-1"));
             send(&survivor, LATER + round, &[]).await;
         }
         network.heal_all();
