@@ -81,7 +81,9 @@ mod tests {
         cluster.entity::<Fan>("source").ask(800_u32).await.unwrap();
         let hosts = cluster.node().hosts();
         let records = || hosts.iter().map(|host| host.machine().look(|state| state.received.count())).sum::<usize>();
-        until("the tells leave records", || records() > super::FEW_RECORDS).await;
+        // A tell after the resumption would delete most records, and the few others would stay for a minute.
+        let waiting = || hosts.iter().map(|host| host.machine().outbox_len()).sum::<usize>();
+        until("all other tells have left their records", || waiting() == 1 && records() > super::FEW_RECORDS).await;
         cluster.resume_entity(Fan::TYPE, "0", None).await.unwrap();
         until("the records go away", || records() == 0).await;
         cluster.shutdown().await;
