@@ -154,7 +154,8 @@ async fn old_order_that_needs_attention_is_shown_behind_a_page_of_backorders() {
         assert!(node.post("/v1/orders", &backorder, &[("idempotency-key", &format!("sofa-{at}"))]).await.is_success());
     }
     browser.visit("attention").await;
-    browser.read_in("[data-key=\"Orders and payments\"]", &owed).await;
+    let order = node.http_get(&format!("/v1/orders/{owed}")).await.json();
+    browser.read_in("[data-key=\"Orders and payments\"]", order["number"].as_str().expect("a number")).await;
     close(browser).await;
 }
 

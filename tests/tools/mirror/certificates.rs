@@ -102,7 +102,8 @@ async fn a_self_signed_certificate_works_in_each_mode() {
     clients.write(".postgresql/root.crt", 0o644, clients.read("other.crt"));
     clients.check(&[("sslmode=require", UNSIGNED)]).await;
     clients.postgres.reconfigure(&[], "hostnossl all all all scram-sha-256").await;
-    clients.check(&[("", None), ("sslrootcert=~/root.crt", None)]).await;
+    clients.check(&[("sslrootcert=~/root.crt", None)]).await;
+    assert!(clients.refusal("").await.contains("no certificate authority"));
 }
 
 #[tokio::test]
