@@ -274,6 +274,7 @@ class ImportedStock(TypedDict):
     unshipped: ImportedRows
     warnings: ImportedRows
     headers: NotRequired[list[str]]
+    changes: NotRequired[list[dict[str, str | int]]]
 
 
 class Reservation(TypedDict):
