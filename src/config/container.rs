@@ -10,13 +10,13 @@ const KEY: &str = "node.memory_max";
 const UNLIMITED_BYTES: u64 = 1 << 60;
 
 impl Loaded {
-    /// Sets `node.memory_max` to three quarters of a container's limit, unless it is set. The rest is for the kernel's
-    /// buffers and for the errors of the node's estimates. The value is never below the minimum, so the node starts.
+    /// Sets `node.memory_max` to half of a container's limit, unless it is set. The rest is for the kernel's buffers,
+    /// and for the freed memory that the allocator keeps. The value is never below the minimum, so the node starts.
     pub(crate) fn fit_container(mut self, limit_bytes: Option<u64>) -> Self {
         if self.config.node.memory_max.is_none()
             && let Some(limit_bytes) = limit_bytes
         {
-            let share = ByteSize::mib((limit_bytes / 4 * 3) >> 20);
+            let share = ByteSize::mib((limit_bytes / 2) >> 20);
             self.config.node.memory_max = Some(share.max(ByteSize::b(memory_needed(self.config.cluster.shards))));
             self.sources.set(KEY, Source::Container { limit_bytes });
         }
@@ -30,14 +30,14 @@ impl Loaded {
             return;
         };
         let limit = ByteSize::b(limit_bytes);
-        if memory_max.as_u64() > limit_bytes / 4 * 3 {
+        if memory_max.as_u64() > limit_bytes / 2 {
             tracing::warn!(
                 %memory_max, %limit,
                 "`node.memory_max` is set to its minimum, which is too much for the container; raise its memory limit, \
                  or the kernel may kill this node under load"
             );
         } else {
-            tracing::info!(%memory_max, %limit, "`node.memory_max` is set to 3/4 of the container's memory limit");
+            tracing::info!(%memory_max, %limit, "`node.memory_max` is set to half of the container's memory limit");
         }
     }
 }
@@ -107,7 +107,7 @@ mod tests {
             config.validate().expect("the node starts");
             config.node.memory_max.map(|bytes| bytes.as_u64() >> 20)
         };
-        assert_eq!([None, Some(512), Some(100)].map(|limit| chosen(limit, &[])), [None, Some(384), Some(256)]);
+        assert_eq!([None, Some(768), Some(100)].map(|limit| chosen(limit, &[])), [None, Some(384), Some(256)]);
         assert_eq!(chosen(Some(512), &[("cluster.shards", "256")]), Some(576));
         assert_eq!(chosen(Some(512), &[(KEY, "1GiB")]), Some(1024));
     }

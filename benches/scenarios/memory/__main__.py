@@ -118,7 +118,7 @@ def main() -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     missed = large_documents(args) if not args.only or "documents" in args.only else []
     if args.only != ["documents"]:
-        with ready_nodes(args.binary, [f"node.memory_max={CAP_MIB * 3 // 4}MiB"], count=1) as nodes:
+        with ready_nodes(args.binary, [f"node.memory_max={CAP_MIB // 2}MiB"], count=1) as nodes:
             missed += asyncio.run(worst_requests(nodes.processes[0], nodes.ports[0][1], args))
     if missed:
         sys.exit("\n".join(f"error: {goal}" for goal in missed))

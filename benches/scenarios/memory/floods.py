@@ -23,6 +23,7 @@ from scenarios.memory.wire import (
 MIB = 1 << 20
 LARGE_DOCUMENTS = 400
 LARGE_TASKS = 400
+CONNECTIONS_MAX = 768
 BUSY = {"429", "503", "504"}
 GZIP = {"content-encoding": "gzip"}
 CSV = {"content-type": "text/csv"}
@@ -47,7 +48,9 @@ def http1(name: str, count: int, request: Request, *statuses: str) -> Flood:
     async def send(port: int) -> list[Answer]:
         return await asyncio.gather(*(over_http1(port, numbered(number)) for number in range(count)))
 
-    return Flood(name, send, {*statuses, *BUSY})
+    # A node closes connections beyond its limit, and the client may not get to read the refusal.
+    closed = {CLOSED} if count > CONNECTIONS_MAX else set()
+    return Flood(name, send, {*statuses, *BUSY, *closed})
 
 
 def http2(name: str, connections: int, streams: int, request: Request, *statuses: str) -> Flood:

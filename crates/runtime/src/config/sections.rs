@@ -43,7 +43,7 @@ pub struct Node {
     pub replace: bool,
     /// The memory that this node may use, at least 256 MiB. The node derives the sizes of its caches and buffers from
     /// it. A key that you have set to another value than its default keeps that value. In a container, `quorate node`
-    /// takes three quarters of its memory limit by default. See docs/reference/limits.md#memory.
+    /// takes half of its memory limit by default. See docs/reference/limits.md#memory.
     pub memory_max: Option<ByteSize>,
     /// The reachable replica with the highest priority owns its shard. Give a distant node a lower one, such as 0. See
     /// docs/operate/deployment.md#distant-nodes.
