@@ -1,4 +1,4 @@
-//! The mirror refuses the certificates that `psql` refuses. If it refuses another one, it says how to make a good one.
+//! The mirror and `psql` get the same certificates. docs/operate/sql.md lists the cases in which they differ.
 
 use super::connections::Clients;
 use crate::{
