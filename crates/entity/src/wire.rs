@@ -37,11 +37,18 @@ pub fn decode<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T
 
 /// Like [`decode`], for a value that refers to `bytes`.
 pub fn decode_borrowed<'a, T: Deserialize<'a>>(what: &'static str, bytes: &'a [u8]) -> Result<T, Error> {
+    let (value, rest) = decode_start(what, bytes)?;
+    check_end(what, rest.len())?;
+    Ok(value)
+}
+
+/// Decodes the value at the start of `bytes`. Also returns the bytes after it.
+#[inline]
+pub fn decode_start<'a, T: Deserialize<'a>>(what: &'static str, bytes: &'a [u8]) -> Result<(T, &'a [u8]), Error> {
     let config = CONFIG.with_limit::<{ 16 * VALUE_BYTES_MAX }>();
     let (value, read) = bincode::serde::borrow_decode_from_slice(bytes, config)
         .map_err(|error| Error::Malformed { what, detail: explain_decode(&error) })?;
-    check_end(what, bytes.len() - read)?;
-    Ok(value)
+    Ok((value, &bytes[read..]))
 }
 
 /// Like `format!`, with one allocation. `format!` grows a text that begins with an argument several times.

@@ -12,8 +12,10 @@
 //! | [`replication`] | one Raft group per shard and one for the catalog; the only module that sees openraft |
 //! | [`replica`] | the work of every replica of a shard: applied state, snapshots, audit |
 //! | [`config`] | the options of a node |
-//! | `owner` | the work of a shard's owner: entity actors, proposals, outbox, timers, tasks |
+//! | `owner` | the path of a command at a shard's owner: entities, proposals, the outbox, timers, jobs |
 //! | `routing` | finds the owner of an entity, and sends requests there |
+//! | `inspection`, `hosted`, `resharding`, `services`, `backup`, `feed`, `comparison` | parts with their own state and requests |
+//! | `shard` | puts a replica together from the owner and those parts |
 //! | `node` | the daemon: start and stop, roster, replicas, leadership, clocks, disk, health, audit |
 //! | [`cluster`] | what an app calls: builder, handle, entity references, lists, backup |
 //! | `stored` | the rows that the conversion of a backup of format 1 writes |
@@ -24,11 +26,16 @@
 #![cfg_attr(test, allow(clippy::disallowed_methods))]
 
 mod admission;
+mod backup;
 mod catalog;
 mod clock;
 pub mod cluster;
+mod comparison;
 pub mod config;
 mod features;
+mod feed;
+mod hosted;
+mod inspection;
 mod node;
 mod owner;
 #[cfg(not(simulation))]
@@ -38,7 +45,10 @@ pub mod probe;
 pub mod replica;
 pub mod replication;
 mod request;
+mod resharding;
 mod routing;
+mod services;
+mod shard;
 mod stored;
 
 pub use cluster::{Builder, Cluster, EntityRef};
@@ -60,12 +70,11 @@ pub mod __private {
         },
         config::sections::warn_of_loopback,
         features::{Feature, NotUpgraded},
-        owner::{
-            failures::{ActorKind, ActorLine, ActorQuery, ActorState, ActorStatus},
-            services::IndexReader,
-        },
+        inspection::actors::{ActorLine, ActorQuery, ActorState, ActorStatus},
+        owner::failures::ActorKind,
         replica::{lists::IndexRow, registry::reading::StateReading},
         request::{Attempts, after_partial_effect},
+        services::IndexReader,
     };
     pub use quorate_net::__private::supervision;
 }

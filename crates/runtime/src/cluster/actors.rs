@@ -4,13 +4,10 @@ use super::{Builder, Cluster, Page};
 use crate::{
     admission,
     catalog::Layout,
-    owner::{
-        Answer, Ask,
-        failures::{ActorKind, ActorLine, ActorQuery},
-        hosted::{self, ActorAsk, Awaited, Hosted, HostedAnswer, HostedAsk, HostedType, Hosting, Typed},
-    },
+    hosted::{self, ActorAsk, Awaited, Hosted, HostedType, Hosting, ListActors, Typed, requests::RestartActor},
+    inspection::actors::{ActorLine, ActorQuery},
+    owner::failures::ActorKind,
     request::{Idempotency, Unavailable},
-    routing::Router,
 };
 use bytes::Bytes;
 use futures::future::try_join_all;
@@ -74,7 +71,7 @@ impl<A: Hosted> HostedRef<A> {
         admission::note_begun();
         admission::begin_long_wait();
         admission::add_change();
-        let answer = router.ask_actor(ask, awaited).await;
+        let answer = hosted::send(&router, ask, awaited).await;
         if answer.as_ref().is_err_and(|why| !why.is_outcome_unknown()) {
             admission::remove_change();
         }
@@ -93,7 +90,7 @@ impl Cluster {
     pub async fn list_actors(&self, query: ActorQuery) -> Result<Page<ActorLine>, Unavailable> {
         let timeout = self.config().shard.command_timeout;
         let router = self.node().router(timeout).await?;
-        let ask = |shard| lines_of(&router, ShardId(shard), &query, timeout);
+        let ask = |shard| router.ask_shard(ShardId(shard), ListActors(query.clone()), timeout);
         let mut data = router.over_all_shards(|shards| try_join_all((0..shards).map(ask))).await?.concat();
         query.cut(&mut data);
         let has_more = data.len() > query.limit;
@@ -113,10 +110,7 @@ impl Cluster {
         let timeout = self.config().shard.command_timeout;
         let router = self.node().router(timeout).await?;
         let group = Box::new(|layout: Layout| layout.group(ShardId::of(id, layout.shards)));
-        match router.ask_owner(group, Ask::Hosted(HostedAsk::Restart { key, idempotency }), timeout).await? {
-            Answer::Hosted(HostedAnswer::Restarted(is_found)) => Ok(is_found),
-            _ => Err(Unavailable::unexpected_reply()),
-        }
+        router.ask_owner(group, RestartActor { key, idempotency }, timeout).await
     }
 
     /// Names a rollout as the cause of an error, if it is.
@@ -156,18 +150,5 @@ impl Builder {
             });
             extension.owner_services.hosted.insert(A::NAME, Arc::new(hosted));
         })
-    }
-}
-
-/// One shard's part of the operators' list.
-async fn lines_of(
-    router: &Router,
-    shard: ShardId,
-    query: &ActorQuery,
-    timeout: Duration,
-) -> Result<Vec<ActorLine>, Unavailable> {
-    match router.ask_shard(shard, Ask::Hosted(HostedAsk::List(query.clone())), timeout).await? {
-        Answer::Hosted(HostedAnswer::List(lines)) => Ok(lines),
-        _ => Err(Unavailable::unexpected_reply()),
     }
 }

@@ -11,8 +11,9 @@ use crate::{
     catalog::Catalog,
     clock::Clock,
     config::{self, Config, sections::warn_of_loopback},
+    hosted::Lease,
     node::{Engines, Node, OpenEmpty, OpenGossip, OpenLinks, faults::FaultSwitch},
-    owner::{Threads, hosted::Lease},
+    owner::Threads,
     replica::{
         Registry, TaskContext, TaskError, TaskQueue,
         registry::{publisher::Publisher, typed_handler},

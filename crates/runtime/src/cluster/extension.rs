@@ -4,16 +4,13 @@ use super::handle::Cluster;
 use crate::{
     catalog::SharedSettings,
     node::{Node, last_work::as_service},
-    owner::{
-        Services,
-        failures::ActorKind,
-        services::{OwnedShard, OwnerService},
-    },
+    owner::failures::ActorKind,
     replica::{
         Registry, TaskContext, TaskError,
         registry::{publisher::Publisher, typed_handler},
         tap::Tap,
     },
+    services::{OwnedShard, OwnerService, Services},
 };
 use futures::future::BoxFuture;
 use quorate_entity::{Entity, Published, TimedTask};

@@ -1,12 +1,15 @@
-//! Begins, shows and cancels a move to more shards. The catalog's owner carries it out: see `node::growth`.
+//! Begins, shows and cancels a move to more shards. The catalog's owner carries it out: see `resharding::coordinator`.
 
 use super::handle::Cluster;
 use crate::{
     catalog::{Command, Layout, MOVES_MAX, Move, MoveStep as CatalogStep, View},
     config::{Config, memory_needed},
-    node::growth::{look, spare_bytes},
-    owner::moving::{Progress, Resources},
     request::{CommandReply, Unavailable},
+    resharding::{
+        coordinator::look,
+        resources::{Resources, resources_of, spare_bytes},
+        shard::Progress,
+    },
     routing::Router,
 };
 use bytesize::ByteSize;
@@ -289,7 +292,7 @@ fn next_layout(view: &View, shards: u16) -> Result<Option<Layout>, GrowError> {
 
 async fn needs(router: &Router, view: &View, to: Layout, config: &Config) -> Vec<MemberNeeds> {
     let mut members = view.members.clone();
-    let resources = join_all(members.iter().map(|member| router.resources_of(member.node, ASK_TIMEOUT))).await;
+    let resources = join_all(members.iter().map(|member| resources_of(router, member.node, ASK_TIMEOUT))).await;
     let answered = || members.iter().zip(&resources).filter_map(|(member, has)| Some((member.node, (*has)?)));
     let old_replicas = |node| view.layout().groups().filter(|group| view.may_hold(node, *group)).count();
     let stored: u64 = answered().map(|(_, has)| has.state_bytes).sum();

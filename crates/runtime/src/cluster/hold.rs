@@ -9,10 +9,9 @@
 use super::handle::Cluster;
 use crate::{
     clock::millis,
-    owner::{
-        Answer, Ask,
+    inspection::{
+        effects::{PAGE_MAX, TaskStatus},
         hold::{HoldAnswer, HoldAsk},
-        inspection::{PAGE_MAX, TaskStatus},
     },
     replica::applied::hold::Stage,
     request::Unavailable,
@@ -127,7 +126,7 @@ impl Cluster {
         let Ok(router) = self.node().router(LOOK_TIMEOUT).await else { return local };
         let known = match local {
             Some(local) => local,
-            None => status_at_owners(&[ask_shard(&router, ShardId(0), HoldAsk::Look, LOOK_TIMEOUT).await.ok()?])?,
+            None => status_at_owners(&[router.ask_shard(ShardId(0), HoldAsk::Look, LOOK_TIMEOUT).await.ok()?])?,
         };
         ask_all(&router, HoldAsk::Look, LOOK_TIMEOUT).await.map_or(Some(known), |shards| status_at_owners(&shards))
     }
@@ -153,18 +152,6 @@ fn status_of(shards: &[(Stage, u64)]) -> Option<HoldStatus> {
 
 /// Asks the owners of all shards, also if one of them fails.
 async fn ask_all(router: &Router, ask: HoldAsk, timeout: Duration) -> Result<Vec<HoldAnswer>, Unavailable> {
-    let all = |shards| join_all((0..shards).map(|shard| ask_shard(router, ShardId(shard), ask, timeout)));
+    let all = |shards| join_all((0..shards).map(|shard| router.ask_shard(ShardId(shard), ask, timeout)));
     router.over_all_shards(all).await.into_iter().collect()
-}
-
-async fn ask_shard(
-    router: &Router,
-    shard: ShardId,
-    ask: HoldAsk,
-    timeout: Duration,
-) -> Result<HoldAnswer, Unavailable> {
-    match router.ask_shard(shard, Ask::Hold(ask), timeout).await? {
-        Answer::Hold(answer) => Ok(answer),
-        _ => Err(Unavailable::unexpected_reply()),
-    }
 }

@@ -3,13 +3,13 @@
 
 use super::{handle::Cluster, types::AskError};
 use crate::{
-    owner::{
-        Answer, Ask,
-        inspection::{DeadLetterStatus, PAGE_MAX, Resolution, TaskStatus},
+    inspection::effects::{
+        Changed, DeadLetterStatus, ListJobs, ListLetters, PAGE_MAX, ReadLetter, Resolution, ResolveLetter, SetStopped,
+        TaskStatus,
     },
     replica::EffectId,
     request::{Idempotency, Unavailable},
-    routing::Router,
+    routing::{Request, Router},
 };
 use futures::{StreamExt, stream};
 use quorate_entity::{EntityKey, GroupId, ShardId};
@@ -52,12 +52,7 @@ pub enum ResolveError {
 impl Cluster {
     /// Tasks that have not ended, after `after`: at most `limit`, and at most 100.
     pub async fn tasks(&self, after: Option<EffectId>, limit: usize) -> Result<Page<TaskStatus>, Unavailable> {
-        let ask = |after, limit| Ask::Tasks { after, limit };
-        let read = |answer| match answer {
-            Answer::Tasks(tasks) => Ok(tasks),
-            _ => Err(Unavailable::unexpected_reply()),
-        };
-        self.page(after, limit, ask, read).await
+        self.page(after, limit, |after, limit| ListJobs { after, limit }).await
     }
 
     /// Dead letters after `after`: at most `limit`, and at most 100.
@@ -66,12 +61,7 @@ impl Cluster {
         after: Option<EffectId>,
         limit: usize,
     ) -> Result<Page<DeadLetterStatus>, Unavailable> {
-        let ask = |after, limit| Ask::DeadLetters { after, limit };
-        let read = |answer| match answer {
-            Answer::DeadLetters(letters) => Ok(letters),
-            _ => Err(Unavailable::unexpected_reply()),
-        };
-        self.page(after, limit, ask, read).await
+        self.page(after, limit, |after, limit| ListLetters { after, limit }).await
     }
 
     /// One dead letter, with the payload of its task or the command of its tell.
@@ -80,10 +70,7 @@ impl Cluster {
         if id.shard.0 >= router.shards() {
             return Ok(None);
         }
-        match router.ask_shard(id.shard, Ask::DeadLetter { number: id.number }, timeout).await? {
-            Answer::DeadLetter(letter) => Ok(letter),
-            _ => Err(Unavailable::unexpected_reply()),
-        }
+        router.ask_shard(id.shard, ReadLetter { number: id.number }, timeout).await
     }
 
     /// Retries a dead letter, with its full number of attempts and its full time. A task's handler gets the same key
@@ -116,12 +103,11 @@ impl Cluster {
         if id.shard.0 >= router.shards() {
             return Err(ResolveError::NotFound(id));
         }
-        let ask = Ask::Resolve { number: id.number, resolution, idempotency };
+        let ask = ResolveLetter { number: id.number, resolution, idempotency };
         match router.ask_shard(id.shard, ask, timeout).await? {
-            Answer::Resolved { replayed } => Ok(Resolved { replayed }),
-            Answer::NoSuchLetter => Err(ResolveError::NotFound(id)),
-            Answer::IdempotencyKeyReused => Err(ResolveError::IdempotencyKeyReused),
-            _ => Err(Unavailable::unexpected_reply().into()),
+            Changed::Done { replayed } => Ok(Resolved { replayed }),
+            Changed::NoSuchLetter => Err(ResolveError::NotFound(id)),
+            Changed::IdempotencyKeyReused => Err(ResolveError::IdempotencyKeyReused),
         }
     }
 
@@ -168,26 +154,25 @@ impl Cluster {
         if group == GroupId::CATALOG || self.node().registry().entity_type(entity_type).is_none() {
             return Err(Unavailable::UnknownType { entity_type: entity_type.to_owned() }.into());
         }
-        let ask = Ask::SetStopped { key: key.clone(), stopped, idempotency };
+        let ask = SetStopped { key: key.clone(), stopped, idempotency };
         match router.ask_owner(Box::new(|_| router.group_of(&key).unwrap_or(group)), ask, timeout).await? {
-            Answer::Resolved { replayed } => Ok(Resolved { replayed }),
-            Answer::IdempotencyKeyReused => Err(AskError::IdempotencyKeyReused),
-            _ => Err(Unavailable::unexpected_reply().into()),
+            Changed::Done { replayed } => Ok(Resolved { replayed }),
+            Changed::IdempotencyKeyReused => Err(AskError::IdempotencyKeyReused),
+            Changed::NoSuchLetter => Err(Unavailable::unexpected_reply().into()),
         }
     }
 
     /// Reads shard after shard until the page is full and `has_more` is known.
-    async fn page<T>(
+    async fn page<T, R: Request<Response = Vec<T>>>(
         &self,
         after: Option<EffectId>,
         limit: usize,
-        ask: impl Fn(u64, u32) -> Ask,
-        read: impl Fn(Answer) -> Result<Vec<T>, Unavailable>,
+        ask: impl Fn(u64, u32) -> R,
     ) -> Result<Page<T>, Unavailable> {
         let (router, timeout) = self.way().await?;
         let limit = limit.min(PAGE_MAX);
         let first = after.map_or(0, |id| id.shard.0);
-        let (router, ask, read) = (&router, &ask, &read);
+        let (router, ask) = (&router, &ask);
         let all = |shards| async move {
             let requests = (first..shards).map(|shard| {
                 let after = after.filter(|id| id.shard.0 == shard).map_or(0, |id| id.number);
@@ -199,7 +184,7 @@ impl Cluster {
             while data.len() <= limit
                 && let Some(answer) = answers.next().await
             {
-                data.extend(read(answer?)?);
+                data.extend(answer?);
             }
             Ok::<_, Unavailable>(data)
         };

@@ -4,7 +4,7 @@
 //! A caller must check `Feature::Inspector` before every method but [`Inspector::events`].
 
 pub use crate::{
-    owner::inspector::{PendingTell, PendingTimer, Refusals},
+    inspection::entities::{PendingTell, PendingTimer, Refusals},
     replica::applied::{ListedId, RejectedTell},
 };
 
@@ -17,16 +17,16 @@ use super::{
 use crate::{
     admission,
     catalog::Catalog,
-    owner::{
-        Answer, Ask,
-        inspection::{PAGE_MAX, TaskStatus},
-        inspector::{InspectorAnswer, InspectorAsk, PENDING_MAX},
+    inspection::{
+        effects::{PAGE_MAX, TaskStatus},
+        entities::{ListIds, PENDING_MAX, ReadPending, ReadRefusals, StoredPending},
     },
     replica::registry::json::{JsonForms, variant_name},
     request::{
         CausalChain, Cause, CommandReply, CommandRequest, Consistency, Query, QueryReply, QueryRequest, StoredEvent,
         Unavailable,
     },
+    routing::Request,
 };
 use futures::{StreamExt, stream};
 use quorate_entity::{Entity, EntityKey, GroupId, ShardId, Versioned, codec};
@@ -94,17 +94,15 @@ impl<'a> Inspector<'a> {
     /// The entities whose ids follow `after`: at most `limit`, and at most 100. Shorter ids come first.
     pub async fn ids(&self, after: Option<&str>, limit: usize) -> Result<Page<ListedId>, Unavailable> {
         let limit = limit.min(PAGE_MAX);
-        let ask = InspectorAsk::Ids {
+        let ask = ListIds {
             entity_type: self.entity_type.to_owned(),
             after: after.unwrap_or_default().to_owned(),
             limit: u32::try_from(limit + 1).unwrap_or(u32::MAX),
         };
-        let merge = |data: &mut Vec<ListedId>, answer| {
-            let InspectorAnswer::Ids(ids) = answer else { return Err(Unavailable::unexpected_reply()) };
+        let merge = |data: &mut Vec<ListedId>, ids: Vec<ListedId>| {
             data.extend(ids);
             data.sort_by(|a, b| a.order().cmp(&b.order()));
             data.truncate(limit + 1);
-            Ok(())
         };
         let mut data = self.ask_all(ask, merge).await?;
         let has_more = cut(&mut data, limit);
@@ -128,17 +126,12 @@ impl<'a> Inspector<'a> {
         let key = self.key(id)?;
         let (router, timeout) = self.cluster.way().await?;
         let group = router.group_of(&key)?;
-        let ask = Ask::Inspector(InspectorAsk::Refusals(key.clone()));
-        match router.ask_owner(Box::new(|_| router.group_of(&key).unwrap_or(group)), ask, timeout).await? {
-            Answer::Inspector(InspectorAnswer::Refusals(refusals)) => Ok(refusals),
-            _ => Err(Unavailable::unexpected_reply()),
-        }
+        router.ask_owner(Box::new(|_| router.group_of(&key).unwrap_or(group)), ReadRefusals(key.clone()), timeout).await
     }
 
     /// The timers, tells and jobs of an entity. It asks all shards, because each may have tells to the entity.
     pub async fn pending(&self, id: &str) -> Result<Pending, Unavailable> {
-        let merge = |pending: &mut Pending, answer| {
-            let InspectorAnswer::Pending(stored) = answer else { return Err(Unavailable::unexpected_reply()) };
+        let merge = |pending: &mut Pending, stored: StoredPending| {
             for PendingTimer { name, at_ms, command } in stored.timers {
                 pending.timers.push(PendingTimer { name, at_ms, command: self.command_to(self.entity_type, command) });
             }
@@ -151,9 +144,8 @@ impl<'a> Inspector<'a> {
             pending.has_more |= cut(&mut pending.timers, PENDING_MAX);
             pending.has_more |= cut(&mut pending.tells, PENDING_MAX);
             pending.has_more |= cut(&mut pending.jobs, PENDING_MAX);
-            Ok(())
         };
-        self.ask_all(InspectorAsk::Pending(self.key(id)?), merge).await
+        self.ask_all(ReadPending(self.key(id)?), merge).await
     }
 
     /// Sends a command in its JSON form. A rejection is returned as its text. The reply is `null` if it cannot be shown.
@@ -225,13 +217,13 @@ impl<'a> Inspector<'a> {
     }
 
     /// Asks the owner of each group that can have entities of the type, and merges the answers.
-    async fn ask_all<T: Default>(
+    async fn ask_all<T: Default, R: Request + Clone>(
         &self,
-        ask: InspectorAsk,
-        merge: impl Fn(&mut T, InspectorAnswer) -> Result<(), Unavailable>,
+        ask: R,
+        merge: impl Fn(&mut T, R::Response),
     ) -> Result<T, Unavailable> {
         let (router, timeout) = self.cluster.way().await?;
-        let (router, ask, merge) = (&router, &Ask::Inspector(ask), &merge);
+        let (router, ask, merge) = (&router, &ask, &merge);
         let all = |shards| async move {
             let requests: Vec<_> = if self.entity_type == Catalog::TYPE {
                 vec![router.ask_group(GroupId::CATALOG, ask.clone(), timeout)]
@@ -241,8 +233,7 @@ impl<'a> Inspector<'a> {
             let mut answers = stream::iter(requests).buffered(OWNERS_ASKED);
             let mut merged = T::default();
             while let Some(answer) = answers.next().await {
-                let Answer::Inspector(answer) = answer? else { return Err(Unavailable::unexpected_reply()) };
-                merge(&mut merged, answer)?;
+                merge(&mut merged, answer?);
             }
             Ok(merged)
         };

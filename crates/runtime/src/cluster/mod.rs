@@ -35,6 +35,16 @@ pub(crate) mod upkeep;
 
 pub use crate::{
     clock::{Clock, ClockHand},
+    comparison::requests::{ComparedRows, ReplicaStatus},
+    feed::{
+        changes::{ChangeKind, FeedChange, FeedEvent, FeedJson},
+        messages::FeedError,
+    },
+    hosted::{Hosted, Hosting},
+    inspection::{
+        effects::{DeadEffect, DeadLetterStatus, TaskState, TaskStatus},
+        gauges::ShardGauge,
+    },
     node::{
         audit::{Finding, ShardHash, Violation},
         events::{
@@ -45,17 +55,6 @@ pub use crate::{
             FAULT_DURATION_MAX, FAULTS_MAX, FaultDirection, FaultError, FaultKind, FaultPath, FaultStatus, FaultSwitch,
         },
         types::{CutLink, MemberStatus, NodeStatus, Phase, ShardProblem, ShardStatus},
-    },
-    owner::{
-        comparison::{ComparedRows, ReplicaStatus},
-        feed::{
-            changes::{ChangeKind, FeedChange, FeedEvent, FeedJson},
-            messages::FeedError,
-        },
-        gauges::ShardGauge,
-        hosted::{Hosted, Hosting},
-        inspection::{DeadEffect, DeadLetterStatus, TaskState, TaskStatus},
-        services::{ChangesOf, KeptReplyError, OwnedShard, OwnerService},
     },
     replica::{
         applied::dead_letters::{EffectId, InvalidEffectId},
@@ -71,6 +70,7 @@ pub use crate::{
         task_queue::TaskQueue,
     },
     replication::RowSum,
+    services::{ChangesOf, KeptReplyError, OwnedShard, OwnerService},
 };
 pub use actors::HostedRef;
 pub use builder::{Builder, Environment, StartError};

@@ -5,9 +5,9 @@ use crate::{
     admission,
     catalog::Layout,
     clock::millis,
-    owner::{Answer, Ask, services::OwnerService},
     request::Unavailable,
     routing::Renew,
+    services::{CallService, OwnerService},
 };
 use futures::future::try_join_all;
 use quorate_entity::{ShardId, wire};
@@ -76,7 +76,7 @@ impl Cluster {
         &self,
         shard: impl Fn(u16) -> ShardId + Send,
         request: &S::Request,
-        renew: Option<Renew<'_>>,
+        renew: Option<Renew<'_, CallService>>,
         timeout: Duration,
     ) -> Result<S::Reply, Unavailable> {
         let ask = service_ask::<S>(request)?;
@@ -84,14 +84,11 @@ impl Cluster {
         admission::note_begun();
         let asked = shard(router.shards());
         let choose = Box::new(move |layout: Layout| layout.group(shard(layout.shards)));
-        match router.ask_owner_renewing(choose, ask, renew, timeout).await? {
-            Answer::Service(reply) => wire::decode("reply", counted(&reply)?).map_err(|error| {
-                tracing::error!(service = S::NAME, %error, "a service has acted, but this build cannot read its reply");
-                Unavailable::OutcomeUnknown { shard: asked }
-            }),
-            Answer::NoSuchService(detail) => Err(Unavailable::Invalid { detail }),
-            _ => Err(Unavailable::unexpected_reply()),
-        }
+        let reply = router.ask_owner_renewing(choose, ask, renew, timeout).await?;
+        wire::decode("reply", counted(&reply)?).map_err(|error| {
+            tracing::error!(service = S::NAME, %error, "a service has acted, but this build cannot read its reply");
+            Unavailable::OutcomeUnknown { shard: asked }
+        })
     }
 }
 
@@ -99,8 +96,8 @@ fn counted(reply: &[u8]) -> Result<&[u8], Unavailable> {
     admission::memory::count_read(reply.len()).map(|()| reply)
 }
 
-fn service_ask<S: OwnerService>(request: &S::Request) -> Result<Ask, Unavailable> {
+fn service_ask<S: OwnerService>(request: &S::Request) -> Result<CallService, Unavailable> {
     let request =
         wire::encode("request", request).map_err(|error| Unavailable::Invalid { detail: error.to_string() })?;
-    Ok(Ask::Service { name: S::NAME.to_owned(), request: request.into() })
+    Ok(CallService { name: S::NAME.into(), request: request.into() })
 }

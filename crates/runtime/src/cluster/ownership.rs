@@ -2,9 +2,9 @@
 
 use super::handle::Cluster;
 use crate::{
-    owner::{Ask, ShardHost, ShardRequest},
+    owner::ShardHost,
     request::Unavailable,
-    routing::Router,
+    routing::{Router, shard_requests::HandOver},
 };
 use futures::future::try_join_all;
 use quorate_entity::{GroupId, ShardId};
@@ -41,8 +41,7 @@ async fn take(router: &Router, host: &ShardHost, keep: Duration) -> Result<Shard
             return Err(Unavailable::NoQuorum { shard: host.shard() });
         }
         if let Some(owner) = host.not_owner() {
-            let request = ShardRequest { group: host.group().id(), ask: Ask::HandOver { to: router.me() } };
-            router.ask_node(owner, request, deadline).await;
+            _ = router.ask_node(owner, host.group().id(), HandOver { to: router.me() }, deadline).await;
         }
         tokio::time::sleep(ASK_INTERVAL).await;
     }

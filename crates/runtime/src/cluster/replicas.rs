@@ -2,15 +2,14 @@
 
 use super::handle::Cluster;
 use crate::{
-    owner::{Answer, Ask, ShardRequest, comparison::ReplicaStatus},
-    replication::Service,
+    clock::deadline_after,
+    comparison::requests::{ListReplicas, ReadStateHash, ReplicaStatus, replica_statuses},
     request::Unavailable,
     routing::Router,
 };
 use futures::future::join_all;
 use quorate_entity::{GroupId, NodeId, ShardId};
 use std::time::Duration;
-use tokio::time::Instant;
 
 /// Time limit for the answers of the other members.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -46,7 +45,7 @@ impl Cluster {
         let Ok(router) = self.node().router(Duration::ZERO).await else { return Vec::new() };
         let others = self.node().known_members().into_iter().filter(|member| member.node != router.me());
         let theirs = join_all(others.map(|member| replicas_on(&router, member.node))).await;
-        let mut all: Vec<_> = theirs.into_iter().flatten().chain(router.replica_statuses()).collect();
+        let mut all: Vec<_> = theirs.into_iter().flatten().chain(replica_statuses(&router)).collect();
         all.sort_unstable_by_key(|replica| (replica.shard, replica.node));
         all
     }
@@ -67,7 +66,10 @@ impl Cluster {
         };
         let (purged, sources) = (host.group().purged_index(), self.replicas().await.into_iter().filter(is_source));
         let hashes =
-            join_all(sources.map(|source| router.state_hash_at(source.node, host.group().id(), ASK_TIMEOUT))).await;
+            join_all(sources.map(|source| {
+                router.ask_node(source.node, host.group().id(), ReadStateHash, deadline_after(ASK_TIMEOUT))
+            }))
+            .await;
         let furthest =
             hashes.into_iter().flatten().map(|hash| hash.now.index).max().ok_or(RefillError::NoSource(shard))?;
         // A barred replica sends no snapshot, so such a source could never catch up, and the shard would have no owner.
@@ -82,9 +84,5 @@ impl Cluster {
 }
 
 async fn replicas_on(router: &Router, node: NodeId) -> Vec<ReplicaStatus> {
-    let request = ShardRequest { group: GroupId::CATALOG, ask: Ask::Replicas };
-    match router.send(node, Service::Shard, &request, Instant::now() + ASK_TIMEOUT).await {
-        Ok(Answer::Replicas(replicas)) => replicas,
-        _ => Vec::new(),
-    }
+    router.ask_node(node, GroupId::CATALOG, ListReplicas, deadline_after(ASK_TIMEOUT)).await.unwrap_or_default()
 }

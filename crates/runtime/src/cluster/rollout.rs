@@ -1,13 +1,9 @@
 //! The progress of a rollout, for operators' routes. It is no API.
 
-pub use crate::owner::rollout::{Unreadable, UnreadablePart};
+pub use crate::owner::unreadable::{Unreadable, UnreadablePart};
 
 use super::Cluster;
-use crate::{
-    catalog::Build,
-    features::Feature,
-    owner::{Answer, Ask},
-};
+use crate::{catalog::Build, features::Feature, inspection::entities::ListUnreadable};
 use futures::future::join_all;
 use quorate_entity::ShardId;
 use serde::Serialize;
@@ -58,7 +54,7 @@ pub async fn unreadable(cluster: &Cluster) -> Vec<Unreadable> {
     if member.router.builds().is_empty() || cluster.require(Feature::Rollouts).is_err() {
         return Vec::new();
     }
-    let ask = |shard| member.router.ask_shard(ShardId(shard), Ask::Unreadable, OWNER_WAIT);
+    let ask = |shard| member.router.ask_shard(ShardId(shard), ListUnreadable, OWNER_WAIT);
     let answers = join_all((0..member.router.shards()).map(ask)).await.into_iter();
-    answers.flat_map(|answer| if let Ok(Answer::Unreadable(found)) = answer { found } else { Vec::new() }).collect()
+    answers.flat_map(Result::unwrap_or_default).collect()
 }

@@ -11,11 +11,11 @@ use crate::{
     catalog::Catalog,
     config::Config,
     node::{Engines, Node},
-    owner::Services,
     replica::Registry,
     request::{
         CausalChain, Cause, CommandReply, CommandRequest, Consistency, Idempotency, Query, QueryReply, QueryRequest,
     },
+    services::Services,
 };
 use quorate_entity::{Context, Decision, Entity, EntityKey, encode_command};
 use quorate_net::transport::memory::Network;

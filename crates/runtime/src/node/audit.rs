@@ -8,11 +8,12 @@
 //!
 //! The auditor never changes stored data.
 
-use super::{Node, events::Feed, parts::InCluster};
+use super::{Node, events::Feed};
 use crate::{
     owner::ShardHost,
     replica::{StateHash, integrity::audit::Broken},
     replication::Machine as _,
+    routing::InCluster,
 };
 use quorate_entity::{EntityKey, GroupId, NodeId, ShardId};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};

@@ -1,6 +1,7 @@
 //! Notices a firewall that lets TCP pass and drops UDP: a member has a link, but gossip does not hear it.
 
-use super::{every_second::every_second, parts::InCluster};
+use super::every_second::every_second;
+use crate::routing::InCluster;
 use parking_lot::Mutex;
 use quorate_entity::NodeId;
 use quorate_net::membership::{State, View};

@@ -1,10 +1,7 @@
 //! Declares this node's build of the app to the catalog, and the forms that it has stored.
 
-use super::{
-    every_second::{every_second, next_check},
-    parts::InCluster,
-};
-use crate::{catalog::Command, features::Feature, owner::OtherShards as _};
+use super::every_second::{every_second, next_check};
+use crate::{catalog::Command, features::Feature, owner::OtherShards as _, routing::InCluster};
 
 /// Runs until the node stops.
 pub(super) async fn declare(member: InCluster) {

@@ -13,11 +13,11 @@
 use super::{
     distance::Distance,
     every_second::{every_second, next_check},
-    parts::InCluster,
 };
 use crate::{
     clock::{Clock, ClusterClock, difference_ms},
     replication::Service,
+    routing::InCluster,
 };
 use bytes::Bytes;
 use futures::{FutureExt as _, future::join_all};

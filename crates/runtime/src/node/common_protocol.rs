@@ -6,9 +6,8 @@
 use super::{
     Node,
     every_second::{every_second, next_check},
-    parts::InCluster,
 };
-use crate::catalog::Command;
+use crate::{catalog::Command, routing::InCluster};
 use quorate_net::transport::PROTOCOLS;
 use quorate_storage::Storage;
 use std::sync::Arc;

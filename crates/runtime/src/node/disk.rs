@@ -1,6 +1,7 @@
 //! Watches the disk: reports low space early, and hands shards over while the node is read-only.
 
-use super::{every_second::every_second, leadership, parts::InCluster};
+use super::{every_second::every_second, leadership};
+use crate::routing::InCluster;
 use bytesize::ByteSize;
 use quorate_storage::{DiskSpace, DiskUsage, Storage};
 use quorate_telemetry::names::{

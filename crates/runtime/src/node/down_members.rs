@@ -4,8 +4,11 @@
 //! decides. Gossip reports a member as down after seconds, which costs nothing. This module moves data, so it waits
 //! much longer.
 
-use super::{every_second::every_second, parts::InCluster, status::MemberStatuses, types::MemberStatus};
-use crate::catalog::{Command, View};
+use super::{every_second::every_second, status::MemberStatuses, types::MemberStatus};
+use crate::{
+    catalog::{Command, View},
+    routing::InCluster,
+};
 use quorate_entity::{GroupId, NodeId};
 use quorate_net::transport::{LinkView, is_up};
 use std::{collections::BTreeMap, time::Duration};

@@ -7,8 +7,10 @@
 //!
 //! The pre-vote keeps both from disturbing a leader that a majority still hears.
 
-use super::parts::InCluster;
-use crate::owner::{ShardHost, Spawner};
+use crate::{
+    owner::{ShardHost, Spawner},
+    routing::InCluster,
+};
 use futures::FutureExt as _;
 use quorate_entity::NodeId;
 use quorate_net::transport::{LinkView, is_up};

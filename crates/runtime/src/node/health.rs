@@ -5,11 +5,10 @@
 
 use super::{
     every_second::{every_second, next_check},
-    parts::InCluster,
     status,
     types::{ShardProblem, ShardStatus},
 };
-use crate::{catalog::Member, owner::ShardHost};
+use crate::{catalog::Member, comparison::requests::replica_statuses, owner::ShardHost, routing::InCluster};
 use parking_lot::Mutex;
 use quorate_entity::ShardId;
 use quorate_net::transport::is_up;
@@ -60,7 +59,7 @@ pub(super) async fn watch(me: InCluster, health: Health) {
         metrics::gauge!(names::SHARDS_OWNED).set(count(&|shard| shard.owner == Some(me.node)));
         let is_held = me.router.serving_hosts().iter().any(|host| host.machine().hold().is_set());
         metrics::gauge!(names::HELD).set(u8::from(is_held));
-        let replicas = me.router.replica_statuses();
+        let replicas = replica_statuses(&me.router);
         metrics::gauge!(names::REPLICAS_BARRED).set(replicas.iter().filter(|one| one.bar.is_some()).count() as f64);
         metrics::gauge!(names::REPLICAS_DISPUTED).set(replicas.iter().filter(|one| one.is_disputed).count() as f64);
         let is_down = |member: &Member| member.node != me.node && !me.peers.transport.is_linked(member.node);

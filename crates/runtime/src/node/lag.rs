@@ -3,8 +3,8 @@
 //! A replica lags if it needs more than [`LAG_TIME_MAX`] to apply what another replica of its shard has applied. The
 //! limit is a time, because a number of entries says nothing about their size or the load.
 
-use super::{Node, parts::InCluster};
-use crate::owner::{Answer, Ask, ShardRequest};
+use super::Node;
+use crate::{comparison::requests::ReadStateHash, routing::InCluster};
 use futures::future::join_all;
 use quorate_entity::{GroupId, NodeId, ShardId};
 use quorate_net::transport::is_up;
@@ -65,10 +65,7 @@ fn reachable_voters(member: &InCluster, group: GroupId) -> Vec<NodeId> {
 
 /// Asks for the running hash, because nodes of all releases answer that with their applied index.
 async fn applied_index(member: &InCluster, group: GroupId, node: NodeId, deadline: Instant) -> Option<u64> {
-    match member.router.ask_node(node, ShardRequest { group, ask: Ask::StateHash }, deadline).await? {
-        Answer::StateHash(hash) => Some(hash.now.index),
-        _ => None,
-    }
+    Some(member.router.ask_node(node, group, ReadStateHash, deadline).await.ok()?.now.index)
 }
 
 #[cfg(test)]

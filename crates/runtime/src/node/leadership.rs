@@ -2,11 +2,13 @@
 //! It moves it away from a node that stops, whose clock is wrong, or whose settings differ. During a rollout, the standing
 //! of a replica's build counts before its priority.
 
-use super::{clocks::Comparison, comparison::compare, every_second::every_second, parts::InCluster};
+use super::{clocks::Comparison, every_second::every_second};
 use crate::{
     catalog::{Placement, affinity},
+    comparison::{Scans, compare},
     owner::{FINISH_MAX, ShardHost},
     replication::Capacity,
+    routing::InCluster,
 };
 use futures::future::join_all;
 use parking_lot::RwLock;
@@ -141,7 +143,7 @@ pub(super) async fn drain(member: &InCluster) {
     let router = &member.router;
     let links = member.watch_links();
     let (hosts, started) = (router.hosts(), Instant::now());
-    hosts.iter().for_each(|host| host.note_node_stopping());
+    hosts.iter().for_each(|host| Scans::of(host).note_node_stopping());
     loop {
         let led: Vec<_> = hosts.iter().filter(|h| h.leadership().is_me).collect();
         if led.is_empty() || started.elapsed() >= DRAIN_MAX {

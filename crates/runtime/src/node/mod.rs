@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The methods of [`Node`] change its phase and its membership. Every other background loop gets only the parts that it
-//! needs: see `parts`.
+//! needs.
 
 mod addresses;
 pub mod audit;
@@ -15,7 +15,6 @@ mod builds;
 mod clocks;
 mod closable_storage;
 mod common_protocol;
-mod comparison;
 mod deploy;
 mod disk;
 mod distance;
@@ -24,13 +23,11 @@ pub mod events;
 mod every_second;
 mod failover;
 pub mod faults;
-pub(crate) mod growth;
 mod health;
 mod lag;
 pub mod last_work;
 mod leadership;
 mod lifetime;
-mod parts;
 mod peer_requests;
 mod processes;
 mod purge;
@@ -51,9 +48,7 @@ use self::{
     events::{Fault, Feed},
     faults::FaultSwitch,
     health::Health,
-    parts::{InCluster, KnownView},
     peer_requests::PeerRequestHandler,
-    processes::Processes,
     purge::Purger,
     restart::UsedDirectory,
     types::Phase,
@@ -66,12 +61,17 @@ use crate::{
         load_instance,
     },
     clock::{Clock, ClusterClock},
+    comparison,
     config::Config,
-    owner::{FINISH_MAX, Services, ShardHost, Threads, jobs::queues::Queues},
+    hosted,
+    owner::{FINISH_MAX, ShardHost, Threads, jobs::queues::Queues},
     replica::Registry,
     replication::{Group, PeerClient, heartbeats, quiet::Quiet},
     request::Unavailable,
-    routing::{Router, Routes},
+    resharding,
+    routing::{InCluster, KnownView, Router, Routes},
+    services::Services,
+    shard,
 };
 use futures::future::{BoxFuture, join_all};
 use parking_lot::{Mutex, RwLock};
@@ -124,7 +124,6 @@ pub struct Node {
     clocks: Arc<RwLock<Comparison>>,
     health: Health,
     pub(crate) door: Door,
-    processes: Processes,
     blocked_gossip: BlockedGossip,
     pub(super) tokens: Arc<KnownTokens>,
     queues: Queues,
@@ -168,8 +167,6 @@ pub struct Node {
     /// Locked while replicas are opened or closed, and while a purge relies on that they are not.
     fitting: Arc<tokio::sync::Mutex<()>>,
     gossip: Mutex<Option<Arc<Membership>>>,
-    /// The scans of this node's replicas take turns through this lock.
-    scan_turn: Arc<crate::owner::comparison::ScanTurn>,
     feed: Arc<Feed>,
     faults: Option<FaultSwitch>,
     stop: CancellationToken,
@@ -226,7 +223,6 @@ impl Node {
                 clocks: Arc::default(),
                 health: Health::default(),
                 door: Door::default(),
-                processes: Processes::default(),
                 blocked_gossip: BlockedGossip::default(),
                 tokens: Arc::default(),
                 queues,
@@ -258,7 +254,6 @@ impl Node {
                 groups: RwLock::default(),
                 fitting: Arc::default(),
                 gossip: Mutex::default(),
-                scan_turn: Arc::default(),
                 feed: Arc::new(Feed::new(boot_id)),
                 faults,
                 stop: CancellationToken::new(),
@@ -353,9 +348,7 @@ impl Node {
         self.transport.set_cluster(cluster);
         self.transport.refuse_protocols_below(identity.view.later.protocol.unwrap_or(0));
         let peers = PeerClient { transport: self.transport.clone(), cluster };
-        let measure = growth::measure(self.config(), &self.storage);
-        let router =
-            Router::new(me, peers.clone(), self.registry.clone(), self.services.hosted.clone(), Catalog::TYPE, measure);
+        let router = Router::new(me, peers.clone(), self.registry.clone(), Catalog::TYPE);
         router.set_routes(Routes::from(&identity.view));
         self.view.set(identity.view.clone());
         self.tokens.update(&identity.view);
@@ -364,14 +357,8 @@ impl Node {
         }
         self.registry.settings.compare_with(&identity.view);
 
-        let in_cluster = InCluster {
-            node: me,
-            peers,
-            router,
-            view: self.view.clone(),
-            processes: self.processes.clone(),
-            config: self.config.clone(),
-        };
+        let in_cluster = InCluster { node: me, peers, router, view: self.view.clone(), config: self.config.clone() };
+        shard::prepare_node(&in_cluster, &self.services, &self.storage);
         if self.member.set(in_cluster.clone()).is_err() {
             return Err("this node entered a cluster twice".into());
         }
@@ -416,9 +403,9 @@ impl Node {
         self.spawn(leadership::balance(member.clone(), self.clocks.clone(), !config.shard.audit_interval.is_zero()));
         self.spawn(leadership::learn_owners(member.clone()));
         self.spawn(replicas::follow_placements(member.clone()));
-        self.spawn(growth::follow(member.clone()));
-        self.spawn(growth::coordinate(member.clone()));
-        self.spawn(growth::watch_space(member.clone(), growth::spare_bytes(config)));
+        self.spawn(resharding::coordinator::follow(member.clone()));
+        self.spawn(resharding::coordinator::coordinate(member.clone()));
+        self.spawn(resharding::resources::watch_space(member.clone()));
         self.spawn(comparison::rounds::run_for_moves(member.clone()));
         self.spawn(self.clone().follow_settings(member.clone()));
         self.spawn(down_members::watch(member.clone(), members, config.cluster.replace_after));
@@ -426,7 +413,7 @@ impl Node {
         self.spawn(self.clone().check_regularly());
         self.spawn(self.clone().announce(self.hello().member(member.node)));
         self.spawn(audit::run(member.clone(), self.feed.clone(), config.shard.audit_interval));
-        self.spawn(comparison::rounds::run(member.clone(), config.shard.audit_interval));
+        self.spawn(comparison::rounds::run(member.clone()));
         // A store without a format has no files to purge.
         if self.storage.format().is_some() {
             let (storage, clock, fitting) = (self.storage.clone(), self.clock.clone(), self.fitting.clone());
@@ -563,7 +550,7 @@ impl Node {
                     leadership::drain(member).await;
                     self.until_actors_have_left().await;
                 }
-                join_all(member.router.hosts().iter().map(|host| host.finish_requests_to_actors())).await;
+                join_all(member.router.hosts().iter().map(|host| hosted::finish_requests(host))).await;
                 join_all(member.router.hosts().iter().map(|host| host.finish_work())).await;
                 // `post_stop` may ask the entities of a shard that is still here.
                 _ = tokio::time::timeout(FINISH_MAX, self.until_actors_have_left()).await;

@@ -3,7 +3,7 @@
 use super::{Node, clocks};
 use crate::{
     catalog::{
-        Catalog, Command, LogEnd, Member, OLD_DIRECTORY_FIX, Rejection, Reply, Start, View,
+        Catalog, Command, LogEnd, Member, OLD_DIRECTORY_FIX, Rejection, Reply, Start,
         bootstrap::{Hello, Introduction, Restart, Welcome},
     },
     replication::{
@@ -56,7 +56,7 @@ impl PeerRequestHandler {
             Service::Heartbeats => Box::pin(ready(heartbeats::answer(from, &body, |group| node.group(group)))),
             Service::Command => Box::pin(async move { router.handle_command(body).await }),
             Service::Query => Box::pin(async move { router.handle_query(body).await }),
-            Service::Shard => Box::pin(async move { router.handle_ask(from, body).await }),
+            Service::Shard => Box::pin(async move { crate::shard::answer_peer(&router, from, &body).await }),
             Service::List => Box::pin(async move { router.handle_list(body).await }),
             Service::Owners => Box::pin(ready(router.handle_owners())),
             Service::Time => Box::pin(ready(Ok(clocks::system_time(&node.clock)))),
@@ -222,12 +222,6 @@ async fn propose_join(node: &Arc<Node>, join: Command) -> Welcome {
     }
 }
 
-/// Decodes the catalog's state as a `View`, for a joining node.
-pub(super) fn decode_view(bytes: &[u8], version: u64) -> Option<View> {
-    let state = codec::decode_as::<Catalog, <Catalog as Entity>::State>("state", bytes).ok()?;
-    View::of(&state, version)
-}
-
 #[cfg(test)]
 mod tests {
     use crate::{
@@ -236,8 +230,8 @@ mod tests {
             builder::{in_memory_configs, in_memory_links},
         },
         node::{Engines, peer_requests::*},
-        owner::Services,
         replica::Registry,
+        services::Services,
     };
     use quorate_entity::InstanceId;
     use quorate_net::{

@@ -3,9 +3,8 @@
 use super::{
     Node,
     every_second::{every_second, next_check},
-    parts::InCluster,
 };
-use crate::{config::sections::OWNER_PRIORITY_DEFAULT, replication::Service};
+use crate::{config::sections::OWNER_PRIORITY_DEFAULT, replication::Service, routing::InCluster};
 use bytes::{Buf, Bytes};
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -18,8 +17,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 const PRIORITY_QUESTION: &[u8] = &[1];
 
 /// The answers of the peers.
-#[derive(Clone, Default)]
-pub struct Processes(Arc<Mutex<BTreeMap<NodeId, Process>>>);
+#[derive(Default)]
+struct Processes(Mutex<BTreeMap<NodeId, Process>>);
 
 #[derive(Clone)]
 struct Process {
@@ -30,12 +29,16 @@ struct Process {
 }
 
 impl InCluster {
+    fn processes(&self) -> Arc<Processes> {
+        self.router.parts().get_or(Processes::default)
+    }
+
     /// The last known priority of a member as an owner.
     pub(super) fn priority_of(&self, member: NodeId) -> Option<u32> {
         if member == self.node {
             return Some(self.config.node.owner_priority);
         }
-        self.processes.0.lock().get(&member).map(|process| process.owner_priority)
+        self.processes().0.lock().get(&member).map(|process| process.owner_priority)
     }
 
     /// Puts the best owner first: by the standing of its build, and then by its priority. Equal members keep their order.
@@ -75,7 +78,7 @@ impl Node {
             });
         }
         let running = self.links().get(&member).filter(|link| link.up).map(|link| link.boot_id);
-        let known = self.processes.0.lock().get(&member).cloned();
+        let known = self.member.get()?.processes().0.lock().get(&member).cloned();
         known.filter(|known| running.is_none_or(|boot_id| boot_id == known.boot_id))
     }
 }
@@ -85,9 +88,9 @@ pub(super) async fn learn(member: InCluster) {
     let (mut tick, mut changes) = (every_second(), member.watch_links());
     while next_check(&mut tick, &mut changes).await {
         let (links, members) = (member.links(), member.view.members());
-        member.processes.0.lock().retain(|peer, _| members.iter().any(|member| member.node == *peer));
+        member.processes().0.lock().retain(|peer, _| members.iter().any(|member| member.node == *peer));
         let is_known = |peer: &NodeId, boot_id: u64| {
-            member.processes.0.lock().get(peer).is_some_and(|known| known.boot_id == boot_id)
+            member.processes().0.lock().get(peer).is_some_and(|known| known.boot_id == boot_id)
         };
         let mut asked = Vec::new();
         for (peer, link) in &links {
@@ -96,7 +99,7 @@ pub(super) async fn learn(member: InCluster) {
             }
         }
         let answers = join_all(asked).await;
-        member.processes.0.lock().extend(answers.into_iter().flatten());
+        member.processes().0.lock().extend(answers.into_iter().flatten());
     }
 }
 

@@ -9,13 +9,15 @@
 
 mod schedule;
 
-use super::parts::InCluster;
 use crate::{
+    clock::deadline_after,
     clock::{ClusterClock, millis},
+    comparison::requests::ReadStateHash,
     owner::ShardHost,
     probe::{self, Point},
     replica::{generations, rows::overlay::read_generation},
     replication::emptied,
+    routing::InCluster,
 };
 use futures::future::join_all;
 use quorate_entity::GroupId;
@@ -174,7 +176,8 @@ impl Purger {
         };
         wait_until(deadline, || host.leadership().leader.is_some() && is_nothing_due()).await;
         let Some(owner) = host.leadership().leader.filter(|owner| *owner != self.member.node) else { return };
-        if let Some(hash) = self.member.router.state_hash_at(owner, host.group().id(), self.patience()).await {
+        let deadline = deadline_after(self.patience());
+        if let Ok(hash) = self.member.router.ask_node(owner, host.group().id(), ReadStateHash, deadline).await {
             wait_until(deadline, || host.group().lag().applied_index >= hash.now.index).await;
         }
     }

@@ -7,14 +7,18 @@
 //!   catalog: nothing moving ─▶ c closes its replica
 //! ```
 
-use super::{Node, comparison, events, every_second::every_second, parts::InCluster};
+use super::{Node, events, every_second::every_second};
 use crate::{
+    backup::pins::Cuts,
     catalog::{Command, Layouts, Placement, View},
-    owner::{Parts, ShardHost, comparison::Scans},
+    hosted,
+    owner::{Setup, ShardHost},
     probe::{self, Point},
     replica::ShardMachine,
     replication::{Group, Machine, founding::store_voters, tidy_closed},
     request::Consistency,
+    routing::InCluster,
+    shard,
 };
 use quorate_entity::GroupId;
 use quorate_net::transport::{LinkView, is_up};
@@ -39,7 +43,7 @@ impl Node {
             match (view.may_hold(member.node, group), member.router.host(group)) {
                 (true, None) => self.open_replica(member, group, view).await?,
                 // A backup from before the switch can still be read to its end.
-                (false, Some(host)) if view.later.layouts.has_retired(group) && host.cuts().is_read() => {}
+                (false, Some(host)) if view.later.layouts.has_retired(group) && Cuts::of(&host).is_read() => {}
                 (false, Some(host)) => self.close_replica(member, &host).await?,
                 (false, None) => self.tidy_closed(group).await?,
                 (true, Some(host)) if host.machine().standing(|standing| standing.needs_reopening) => {
@@ -71,24 +75,19 @@ impl Node {
         let group = Arc::new(group);
         self.groups.write().insert(id, group.clone());
         let options = Arc::new(options);
-        let (clock, queues, spawner) = (self.clock.clone(), self.queues.clone(), self.spawner());
-        let services = self.services.clone();
-        let scans = Scans::new(self.scan_turn.clone());
-        let backlog_bytes_max = self.config().backlog_bytes_max(shards, &options);
-        let parts = Parts {
+        let setup = Setup {
             group: group.clone(),
             machine,
+            others: Arc::new(member.router.clone()),
+            backlog_bytes_max: self.config().backlog_bytes_max(shards, &options),
             options,
-            backlog_bytes_max,
-            clock,
-            queues,
-            services,
-            scans,
-            spawner,
+            clock: self.clock.clone(),
+            queues: self.queues.clone(),
+            threads: self.threads.clone(),
+            spawner: self.spawner(),
+            start: shard::session_tasks(member.router.clone(), self.services.clone()),
         };
-        let host = ShardHost::start(parts, Arc::new(member.router.clone()));
-        member.router.add_host(host.clone());
-        host.spawn(comparison::watch(member.clone(), host.clone(), self.config().shard.audit_interval));
+        shard::start_replica(member, setup);
         if let Some(founding) = founding.filter(|_| is_new) {
             self.spawn(elect_first_leader(group.clone(), founding.clone(), self.transport.links()));
         }
@@ -224,7 +223,7 @@ async fn step(member: &InCluster, host: &ShardHost) {
         Ok(Ok(None)) if !group.is_settled_on(&replicas) => {}
         Ok(Ok(None)) if !wanted.is_on(group.me()) => hand_over(member, host, wanted).await,
         // A member that leaves loses its links when its groups have settled, so its actors must finish first.
-        Ok(Ok(None)) if !member.router.hosted().is_empty() && host.awaits_actors() => {}
+        Ok(Ok(None)) if hosted::awaits_actors(&member.router, host) => {}
         Ok(Ok(None)) if view.moving.contains_key(&group.id()) => {
             // Only a node that still leads knows that no other node has changed the voters since.
             if group.read_barrier().await.is_ok() && host.leadership().term == term {

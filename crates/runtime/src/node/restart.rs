@@ -11,7 +11,7 @@
 //! Without links a replica neither sends nor receives anything: it can neither vote nor lead, unless it is the only
 //! one.
 
-use super::{Node, OpenEmpty, common_protocol, hello, parts::InCluster, peer_requests};
+use super::{Node, OpenEmpty, common_protocol, hello, peer_requests};
 use crate::{
     catalog::{
         Identity, LastStart, LogEnd, Member, Start, View,
@@ -21,6 +21,7 @@ use crate::{
     config::Config,
     replica::applied::checkpointed_index,
     replication::log_end,
+    routing::InCluster,
 };
 use quorate_entity::ClusterId;
 use quorate_net::transport::Transport;

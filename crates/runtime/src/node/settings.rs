@@ -3,13 +3,13 @@
 use super::{
     Node,
     every_second::{every_second, next_check},
-    parts::InCluster,
 };
 use crate::{
     catalog::{Command, SharedSettings},
     config::Config,
-    owner::actor::RETENTION_KEY,
+    owner::RETENTION_KEY,
     request::Consistency,
+    routing::InCluster,
 };
 use quorate_entity::NodeId;
 use quorate_telemetry::names;

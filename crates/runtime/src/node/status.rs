@@ -5,10 +5,13 @@ use super::{
     blocked_gossip::{self, BlockedGossip},
     clocks::Comparison,
     health::{self, Health, Problem},
-    parts::{InCluster, KnownView},
     types::{CutLink, MemberStatus, NodeStatus, Phase, ShardStatus},
 };
-use crate::{catalog::Placement, owner::ShardHost};
+use crate::{
+    catalog::Placement,
+    owner::ShardHost,
+    routing::{InCluster, KnownView},
+};
 use parking_lot::RwLock;
 use quorate_entity::NodeId;
 use quorate_net::{

@@ -1,8 +1,7 @@
 //! Keeps this node's copy of the stored access tokens current. It waits at the catalog's owner, so neither this node's
 //! disk nor a replica that is behind can delay a revocation.
 
-use super::parts::InCluster;
-use crate::{catalog::KnownTokens, request::Consistency};
+use crate::{catalog::KnownTokens, request::Consistency, routing::InCluster};
 use std::{sync::Arc, time::Duration};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);

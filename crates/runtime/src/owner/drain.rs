@@ -14,6 +14,16 @@ pub const FINISH_MAX: Duration = Duration::from_secs(3);
 /// The longest wait for hosted actors. A busy one finishes after the shard has left, because it may need the others.
 pub const ACTORS_WAIT_MAX: Duration = Duration::from_millis(500);
 
+/// The work of apps in one session.
+#[derive(Clone, Default)]
+pub struct Drains {
+    pub service_requests: InProgress,
+    /// The services that have something to finish before a hand-over.
+    pub last_work: InProgress,
+    /// Hosted actors stop during a drain of this. They come last, because the other work may ask them.
+    pub running_actors: InProgress,
+}
+
 /// One kind of work of a session, such as the requests to its services.
 #[derive(Clone, Default)]
 pub struct InProgress(watch::Sender<Counts>);

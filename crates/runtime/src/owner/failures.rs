@@ -1,7 +1,7 @@
-//! The recent failures of a session's entities and hosted actors, and the list in which operators see them.
+//! The recent failures of a session's entities and hosted actors.
 
 use crate::replica::applied::dead_letters::shorten;
-use quorate_entity::{EntityKey, NodeId, ShardId};
+use quorate_entity::EntityKey;
 use quorate_net::__private::supervision::Backoff;
 use quorate_telemetry::names;
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ const ACTORS_MAX: usize = 256;
 /// Maximum number of commands of one entity that have a pause.
 const COMMANDS_MAX: usize = 16;
 /// An actor's failures are forgotten this long after the last one.
-pub(super) const KEPT_MS: u64 = 3_600_000;
+pub(crate) const KEPT_MS: u64 = 3_600_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -22,51 +22,6 @@ pub enum ActorKind {
     Entity,
     Hosted,
     Consumer,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[doc(hidden)]
-pub enum ActorState {
-    Starting,
-    Running,
-    Restarting,
-    Stopped,
-}
-
-/// The place and the state of an actor.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[doc(hidden)]
-pub struct ActorStatus {
-    pub key: EntityKey,
-    pub kind: ActorKind,
-    pub state: ActorState,
-    pub node: NodeId,
-    pub shard: ShardId,
-    pub fence: Option<u64>,
-    pub failure: Option<Failure>,
-}
-
-/// One line of the operators' list.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[doc(hidden)]
-pub struct ActorLine {
-    pub status: ActorStatus,
-    /// The age of a hosted actor's oldest request that has not ended.
-    pub oldest_request_ms: Option<u64>,
-    /// The age of the oldest change that a consumer has read, and has not handled.
-    pub lag_ms: Option<u64>,
-}
-
-/// A page of that list.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[doc(hidden)]
-pub struct ActorQuery {
-    /// The type and the id after which it begins.
-    pub after: (String, String),
-    pub only_failed: bool,
-    pub limit: usize,
 }
 
 /// The last failure of an actor.
@@ -99,34 +54,14 @@ impl ActorKind {
     }
 }
 
-impl From<ActorStatus> for ActorLine {
-    fn from(status: ActorStatus) -> Self {
-        Self { status, oldest_request_ms: None, lag_ms: None }
-    }
-}
-
 impl Failure {
     /// Shows a problem, with its time, unless the last failure is later. A problem causes no restart, so it is not counted.
-    pub(super) fn latest(last: Option<Self>, problem: Option<(String, u64)>) -> Option<Self> {
+    pub(crate) fn latest(last: Option<Self>, problem: Option<(String, u64)>) -> Option<Self> {
         let Some((error, at_ms)) = problem else { return last };
         match last {
             Some(last) if last.at_ms > at_ms => Some(last),
             last => Some(Self { count: last.map_or(0, |last| last.count), error, at_ms }),
         }
-    }
-}
-
-impl ActorQuery {
-    pub(crate) fn includes(&self, name: &str, id: &str) -> bool {
-        (name, id) > (self.after.0.as_str(), self.after.1.as_str())
-    }
-
-    /// Sorts the lines of this page, and keeps one more than the limit, which shows that there is another page.
-    pub(crate) fn cut(&self, lines: &mut Vec<ActorLine>) {
-        lines.retain(|line| self.includes(&line.status.key.entity_type, &line.status.key.id));
-        lines.retain(|line| !self.only_failed || line.status.failure.is_some());
-        lines.sort_by_cached_key(|line| (line.status.key.entity_type.clone(), line.status.key.id.clone()));
-        lines.truncate(self.limit.saturating_add(1));
     }
 }
 

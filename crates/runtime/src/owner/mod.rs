@@ -1,56 +1,44 @@
-//! The part of a shard that runs only on its owner: it decides commands, proposes the changes, and delivers their
-//! effects.
+//! The path of a command at a shard's owner: it decides commands, proposes the changes, and delivers their effects.
 //!
 //! ```text
-//! ShardHost ─▶ Session ─▶ EntityActor: decide ─▶ Proposer ─▶ replication
-//!                 ▲                                              │ committed and applied
-//!                 └──── outbox · timers · jobs ◀─── replica ◀────┘
+//! ShardHost ─▶ Owner ─▶ entities: decide ─▶ proposer ─▶ replication
+//!                           ▲                               │ committed and applied
+//!                           └── delivery · timers · jobs ◀──┘
 //! ```
 //!
 //! OWN-TERM-FIRST: a session starts only after the replica has applied an entry of the owner's term. It ends with the
 //! term, and its actors are discarded with it.
+//!
+//! Backups, the feed and the other parts above this module keep their state in [`Attached`].
 
-pub mod actor;
-mod bulk_writes;
-pub mod comparison;
-pub mod consumers;
-pub mod cut;
+mod attached;
+mod delivery;
 mod drain;
+mod entities;
 pub mod failures;
-pub mod feed;
-pub mod gauges;
-pub mod hold;
-pub mod host;
-pub mod hosted;
-pub mod inspection;
-pub mod inspector;
+mod host;
 pub mod jobs;
-mod large_commands;
-mod large_decisions;
-mod lists;
-mod local_tells;
-pub mod moving;
+mod lifecycle;
+mod lost;
 mod other_shards;
 mod outbox;
 mod proposer;
 mod received;
-mod restorer;
 mod retry_limit;
-pub mod rollout;
-mod scheduler;
-pub mod services;
-pub mod session;
+mod session;
 mod spawner;
 mod threads;
 mod timers;
-mod turns;
+pub mod unreadable;
 mod uptime;
 
-pub use cut::{CutAnswer, CutAsk};
-pub use drain::FINISH_MAX;
-pub use host::{Parts, ShardHost};
-pub use inspection::{Answer, Ask, ShardRequest};
+pub use attached::Attached;
+pub use drain::{DRAIN_MAX, FINISH_MAX, InProgress};
+pub use entities::RETENTION_KEY;
+pub use host::ShardHost;
+pub use lifecycle::{Owner, Setup, Start};
 pub use other_shards::OtherShards;
-pub use services::Services;
+pub use proposer::Pause;
+pub use session::Session;
 pub use spawner::Spawner;
 pub use threads::Threads;

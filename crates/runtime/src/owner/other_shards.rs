@@ -1,6 +1,5 @@
 //! [`OtherShards`]: the access of a shard's owner to the rest of the cluster.
 
-use super::{Answer, Ask, ShardRequest, hosted::ActorAsk};
 use crate::{
     catalog::{Builds, Layouts},
     features::Feature,
@@ -30,20 +29,11 @@ pub trait OtherShards: Send + Sync {
     /// The catalog's layouts, as far as this node knows them.
     fn layouts(&self) -> watch::Receiver<Layouts>;
 
-    /// During a move: the name of a member whose disk has no room for more of the copy.
-    fn short_of_space(&self) -> Option<String>;
+    /// The number below which a group has settled all its tells. Tries for at most `timeout`.
+    fn tells_done_below(&self, group: GroupId, timeout: Duration) -> BoxFuture<'_, Result<u64, Unavailable>>;
 
-    /// Sends a request to the owner of a group. Tries for at most `timeout`.
-    fn ask(&self, group: GroupId, ask: Ask, timeout: Duration) -> BoxFuture<'_, Result<Answer, Unavailable>>;
-
-    /// This node, and the linked ones that can name their hosted actors that are stopping.
-    fn hosting_nodes(&self) -> Vec<NodeId>;
-
-    /// Sends a request to one node. `None` if it does not answer within `timeout`.
-    fn ask_node(&self, node: NodeId, request: ShardRequest, timeout: Duration) -> BoxFuture<'_, Option<Answer>>;
-
-    /// Puts a request into the mailbox of a hosted actor, at most once.
-    fn tell_actor(&self, ask: ActorAsk) -> BoxFuture<'_, Result<(), Unavailable>>;
+    /// This node, and the linked ones.
+    fn linked_nodes(&self) -> Vec<NodeId>;
 
     /// Sends a command to its entity and waits for the reply, for at most `timeout`.
     fn command(&self, request: CommandRequest, timeout: Duration) -> BoxFuture<'_, CommandReply>;

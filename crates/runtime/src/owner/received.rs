@@ -3,7 +3,7 @@
 //! Each tell brings its shard's watermark, which deletes the records below it. The last tells of a burst have no later
 //! one, so the receiver asks for the watermark.
 
-use super::{Answer, Ask, session::Session};
+use super::session::Session;
 use crate::replica::entry::Item;
 use futures::future::join_all;
 use quorate_entity::{GroupId, ShardId};
@@ -39,7 +39,7 @@ pub(super) async fn forget_settled(session: Arc<Session>) {
 
 async fn raise_watermark(session: &Session, source: ShardId, known: u64) {
     let group = GroupId(session.group_id.0 - session.shard.0 + source.0);
-    if let Ok(Answer::TellsDoneBelow(below)) = session.others.ask(group, Ask::TellsDoneBelow, TICK).await
+    if let Ok(below) = session.others.tells_done_below(group, TICK).await
         && below > known
     {
         session.submitter.upkeep(&Item::TellsDone { source, below }).await;

@@ -85,6 +85,11 @@ pub(crate) const LARGE_BYTES: usize = 16 << 10;
 const DIRTY_FACTOR: u64 = 64;
 
 impl Options {
+    /// Size of the changes after which a checkpoint is due.
+    pub(crate) fn checkpoint_bytes(&self) -> usize {
+        usize::try_from(self.checkpoint_bytes.as_u64()).unwrap_or(usize::MAX)
+    }
+
     /// Maximum size of the changes that wait for a checkpoint. If there are more, client commands are refused.
     pub fn dirty_bytes_max(&self) -> usize {
         usize::try_from(self.checkpoint_bytes.as_u64() * DIRTY_FACTOR).unwrap_or(usize::MAX)

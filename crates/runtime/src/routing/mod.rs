@@ -1,13 +1,16 @@
 //! Finds the owner of an entity, on this node or another one, and sends requests to it.
 
-mod actors;
-mod backup;
+mod commands;
 mod forwarding;
-mod inspection;
-mod lists;
+mod member;
+mod reads;
+pub mod request;
+mod requests;
 mod rollout;
 mod router;
-mod tells;
+pub mod shard_requests;
 
-pub use inspection::Renew;
-pub use router::{Measure, Router, Routes};
+pub use member::{InCluster, KnownView};
+pub use request::{Handler, Receiver, Refusal, Request, Tags};
+pub use requests::Renew;
+pub use router::{Router, Routes, pause};

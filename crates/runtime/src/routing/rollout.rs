@@ -9,10 +9,12 @@
 //! | is stored, and has only blank values of a build that no member runs any more | warns, and sends the owner's reading |
 //! | needs a build with higher versions, or that no replica runs | reports `TooOld` |
 
-use super::Router;
+use super::{
+    router::Router,
+    shard_requests::{HandOver, KeepForLaterBuild},
+};
 use crate::{
     catalog::{Builds, CATALOG_ID, Catalog},
-    owner::{Ask, ShardRequest},
     request::{Cause, CommandRequest, Consistency, PartlyRead, Query, QueryReply, QueryRequest},
 };
 use quorate_entity::{Entity, EntityKey, GroupId, Versioned, codec, compare::Loss};
@@ -27,69 +29,55 @@ pub(super) enum Next {
     Refuse,
 }
 
-impl Router {
-    /// The builds in this node's copy of the catalog, with the present state of its own.
-    pub fn builds(&self) -> Arc<Builds> {
-        self.with_own_build(self.stored_builds())
+/// `build` is that of the owner.
+pub(super) async fn settle_reading(
+    router: &Router,
+    group: GroupId,
+    request: &CommandRequest,
+    (read, build): (PartlyRead, u64),
+    deadline: Instant,
+) -> Next {
+    let (command, known) = (&request.command, router.registry().entity_type(&request.key.entity_type));
+    // Any build may have stored a timer or a tell.
+    let judge = known.filter(|known| request.cause == Cause::Client || known.partly_read(command).is_none());
+    if judge.is_some_and(|known| known.is_same_command(command, &read.command)) {
+        return Next::Send(read.command);
     }
-
-    fn with_own_build(&self, mut builds: Arc<Builds>) -> Arc<Builds> {
-        if self.registry().has_app_types() {
-            Arc::make_mut(&mut builds).declare(self.me(), &self.registry().declared_build());
+    let Some(builds) = latest_builds(router, deadline).await else { return Next::Repeat };
+    let Some(later) = builds.after(build) else { return Next::Repeat };
+    let own = router.registry().build_id();
+    let is_removed = match judge {
+        Some(_) => later.iter().all(|later| later.id != own),
+        None => !builds.may_have_successor(build),
+    };
+    if is_removed && read.command.version == command.version {
+        return Next::Send(read.command);
+    }
+    let (linked, replicas) = (router.linked_nodes(), router.placement(group).map(|placement| placement.replicas));
+    let standing = builds.running().find(|running| running.id == build).map(|owner| builds.standing_of(owner));
+    let candidates = replicas.unwrap_or_default().into_iter().filter(|node| linked.contains(node));
+    let newest = candidates
+        .filter(|node| Some(builds.standing(*node)) >= standing && router.registry().settings.may_own(*node))
+        .filter_map(|node| Some((later.iter().position(|later| builds.of(node) == Some(later))?, node)))
+        .max();
+    let Some((_, to)) = newest else {
+        if judge.is_some() || read.loss == Loss::Values || builds.runs_successor(build) {
+            return Next::Refuse;
         }
-        builds
-    }
+        tracing::warn!(entity = %request.key, "a timer or a tell loses the blank fields of a build that was taken back");
+        return Next::Send(read.command);
+    };
+    _ = router.ask_node(to, group, KeepForLaterBuild, deadline).await;
+    _ = router.try_owner(group, &HandOver { to }, 0, deadline).await;
+    Next::Repeat
+}
 
-    /// `build` is that of the owner.
-    pub(super) async fn settle_reading(
-        &self,
-        group: GroupId,
-        request: &CommandRequest,
-        (read, build): (PartlyRead, u64),
-        deadline: Instant,
-    ) -> Next {
-        let (command, known) = (&request.command, self.registry().entity_type(&request.key.entity_type));
-        // Any build may have stored a timer or a tell.
-        let judge = known.filter(|known| request.cause == Cause::Client || known.partly_read(command).is_none());
-        if judge.is_some_and(|known| known.is_same_command(command, &read.command)) {
-            return Next::Send(read.command);
-        }
-        let Some(builds) = self.latest_builds(deadline).await else { return Next::Repeat };
-        let Some(later) = builds.after(build) else { return Next::Repeat };
-        let own = self.registry().build_id();
-        let is_removed = match judge {
-            Some(_) => later.iter().all(|later| later.id != own),
-            None => !builds.may_have_successor(build),
-        };
-        if is_removed && read.command.version == command.version {
-            return Next::Send(read.command);
-        }
-        let (linked, replicas) = (self.hosting_nodes(), self.placement(group).map(|placement| placement.replicas));
-        let standing = builds.running().find(|running| running.id == build).map(|owner| builds.standing_of(owner));
-        let candidates = replicas.unwrap_or_default().into_iter().filter(|node| linked.contains(node));
-        let newest = candidates
-            .filter(|node| Some(builds.standing(*node)) >= standing && self.registry().settings.may_own(*node))
-            .filter_map(|node| Some((later.iter().position(|later| builds.of(node) == Some(later))?, node)))
-            .max();
-        let Some((_, to)) = newest else {
-            if judge.is_some() || read.loss == Loss::Values || builds.runs_successor(build) {
-                return Next::Refuse;
-            }
-            tracing::warn!(entity = %request.key, "a timer or a tell loses the blank fields of a build that was taken back");
-            return Next::Send(read.command);
-        };
-        self.ask_node(to, ShardRequest { group, ask: Ask::KeepForLaterBuild }, deadline).await;
-        self.try_ask(&ShardRequest { group, ask: Ask::HandOver { to } }, 0, deadline).await;
-        Next::Repeat
-    }
-
-    /// A copy of the catalog may lack a build that has just started.
-    async fn latest_builds(&self, deadline: Instant) -> Option<Arc<Builds>> {
-        let key = EntityKey::new(Catalog::TYPE, CATALOG_ID).ok()?;
-        let request = QueryRequest { key, query: Query::State, consistency: Consistency::Linearizable };
-        let timeout = deadline.saturating_duration_since(Instant::now());
-        let Ok(QueryReply::State(stored)) = self.query(request, timeout).await else { return None };
-        let state = codec::decode_as::<Catalog, <Catalog as Entity>::State>("state", &stored.state?.bytes).ok()?;
-        Some(self.with_own_build(state.later.builds.clone()))
-    }
+/// A copy of the catalog may lack a build that has just started.
+async fn latest_builds(router: &Router, deadline: Instant) -> Option<Arc<Builds>> {
+    let key = EntityKey::new(Catalog::TYPE, CATALOG_ID).ok()?;
+    let request = QueryRequest { key, query: Query::State, consistency: Consistency::Linearizable };
+    let timeout = deadline.saturating_duration_since(Instant::now());
+    let Ok(QueryReply::State(stored)) = router.query(request, timeout).await else { return None };
+    let state = codec::decode_as::<Catalog, <Catalog as Entity>::State>("state", &stored.state?.bytes).ok()?;
+    Some(router.with_own_build(state.later.builds.clone()))
 }

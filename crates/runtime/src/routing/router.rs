@@ -1,29 +1,20 @@
-//! Finds the owner of an entity, on this node or another one, and repeats a request until there is an answer or the
-//! time is up.
-//!
-//! A request with an unknown outcome is repeated only if its cause or its idempotency key makes that safe. Otherwise
-//! the caller is told that the outcome is unknown.
+//! Finds the owner of an entity, on this node or another one.
 
-use super::{forwarding, rollout::Next};
+use super::shard_requests::TellsDoneBelow;
 use crate::{
     catalog::{Builds, Layout, Layouts, Placement, View},
     clock::deadline_after,
     features::Feature,
-    owner::{
-        Answer, Ask, OtherShards, ShardHost, ShardRequest,
-        hosted::{ActorAsk, Awaited, HostedTypes},
-        moving::Resources,
-    },
+    owner::{Attached, OtherShards, ShardHost},
     replica::Registry,
     replication::{PeerClient, Service},
-    request::{Cause, CommandReply, CommandRequest, Consistency, QueryReply, QueryRequest, TellBatch, Unavailable},
+    request::{CommandReply, CommandRequest, Consistency, TellBatch, Unavailable},
 };
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
 use quorate_entity::{ClusterId, EntityKey, GroupId, NodeId, wire};
 use quorate_net::transport::{self, Class};
-use quorate_telemetry::Traceparent;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::Instant};
@@ -67,9 +58,6 @@ impl From<&View> for Routes {
     }
 }
 
-/// Measures the room on this node. It may block. `None` if the disk cannot be read.
-pub type Measure = Box<dyn Fn() -> Option<Resources> + Send + Sync>;
-
 #[derive(Clone)]
 pub struct Router(Arc<Inner>);
 
@@ -77,15 +65,12 @@ struct Inner {
     me: NodeId,
     peers: PeerClient,
     registry: Arc<Registry>,
-    hosted: HostedTypes,
+    parts: Attached,
     routes: RwLock<Routes>,
     /// A copy of the layouts in `routes`.
     layouts: watch::Sender<Layouts>,
     /// The end of the last [`SWITCH_GRACE`].
     grace_end: Mutex<Option<Instant>>,
-    measure: Measure,
-    /// See [`OtherShards::short_of_space`].
-    short_of_space: Mutex<Option<String>>,
     hosts: RwLock<HashMap<GroupId, Arc<ShardHost>>>,
     hints: Mutex<HashMap<GroupId, NodeId>>,
     /// The entity type that is stored in the catalog's group and not in a shard.
@@ -100,24 +85,15 @@ pub enum Target {
 }
 
 impl Router {
-    pub fn new(
-        me: NodeId,
-        peers: PeerClient,
-        registry: Arc<Registry>,
-        hosted: HostedTypes,
-        catalog_type: &'static str,
-        measure: Measure,
-    ) -> Self {
+    pub fn new(me: NodeId, peers: PeerClient, registry: Arc<Registry>, catalog_type: &'static str) -> Self {
         Self(Arc::new(Inner {
             me,
             peers,
             registry,
-            hosted,
+            parts: Attached::default(),
             routes: RwLock::default(),
             layouts: watch::Sender::default(),
             grace_end: Mutex::default(),
-            measure,
-            short_of_space: Mutex::default(),
             hosts: RwLock::default(),
             hints: Mutex::default(),
             catalog_type,
@@ -132,8 +108,34 @@ impl Router {
         &self.0.registry
     }
 
-    pub fn hosted(&self) -> &HostedTypes {
-        &self.0.hosted
+    /// The state that the higher parts keep for this node.
+    pub fn parts(&self) -> &Attached {
+        &self.0.parts
+    }
+
+    /// This node, and the linked ones.
+    pub fn linked_nodes(&self) -> Vec<NodeId> {
+        let links = self.peers().transport.links();
+        let links = links.borrow();
+        let linked = links.iter().filter(|(_, link)| link.up);
+        linked.map(|(node, _)| *node).chain([self.me()]).collect()
+    }
+
+    /// The builds in this node's copy of the catalog, with the present state of its own.
+    pub fn builds(&self) -> Arc<Builds> {
+        self.with_own_build(self.stored_builds())
+    }
+
+    /// The builds in this node's copy of the catalog.
+    pub fn stored_builds(&self) -> Arc<Builds> {
+        self.0.routes.read().builds.clone()
+    }
+
+    pub(super) fn with_own_build(&self, mut builds: Arc<Builds>) -> Arc<Builds> {
+        if self.registry().has_app_types() {
+            Arc::make_mut(&mut builds).declare(self.me(), &self.registry().declared_build());
+        }
+        builds
     }
 
     pub(super) fn peers(&self) -> &PeerClient {
@@ -197,14 +199,6 @@ impl Router {
         }
     }
 
-    pub(super) fn measure(&self) -> Option<Resources> {
-        (self.0.measure)()
-    }
-
-    pub fn set_short_of_space(&self, member: Option<String>) {
-        *self.0.short_of_space.lock() = member;
-    }
-
     pub fn routes(&self) -> Routes {
         self.0.routes.read().clone()
     }
@@ -246,11 +240,6 @@ impl Router {
         Ok(layout.group(self.0.registry.shard_of(key, layout.shards)?))
     }
 
-    /// This node's replica of the entity's group, for the command of a peer. The error is the reply.
-    pub(super) fn host_for_command(&self, key: &EntityKey) -> Result<Arc<ShardHost>, CommandReply> {
-        self.host(self.group_of(key).map_err(CommandReply::Unavailable)?).ok_or(CommandReply::NotOwner { hint: None })
-    }
-
     /// The group's owner, as far as this node knows it.
     pub fn owner(&self, group: GroupId) -> Option<NodeId> {
         match self.host(group) {
@@ -266,182 +255,8 @@ impl Router {
         (served, usize::from(layout.shards))
     }
 
-    /// The builds in this node's copy of the catalog.
-    pub fn stored_builds(&self) -> Arc<Builds> {
-        self.0.routes.read().builds.clone()
-    }
-
     pub fn shards(&self) -> u16 {
         self.layout().shards
-    }
-
-    /// Sends a command to its owner. Tries for `timeout`, or until a switch to more shards is over.
-    pub fn command(&self, request: CommandRequest, timeout: Duration) -> BoxFuture<'_, CommandReply> {
-        self.command_after(None, request, timeout)
-    }
-
-    /// Like [`Router::command`], with the reply to a first attempt if there was one.
-    pub(super) fn command_after(
-        &self,
-        mut first: Option<CommandReply>,
-        mut request: CommandRequest,
-        timeout: Duration,
-    ) -> BoxFuture<'_, CommandReply> {
-        Box::pin(async move {
-            request.traceparent = Traceparent::current();
-            let may_repeat = request.idempotency.is_some() || request.cause != Cause::Client;
-            let deadline = deadline_after(timeout);
-            let (mut attempt, mut unknown) = (0, false);
-            let (mut was_link_full, mut needs_later_build) = (false, false);
-            loop {
-                // The cluster may have switched to other shards since the last attempt.
-                let group = match self.group_of(&request.key) {
-                    Ok(group) => group,
-                    Err(why) => return CommandReply::Unavailable(why),
-                };
-                let reply = match first.take() {
-                    Some(reply) => Some(reply),
-                    None => self.try_command(group, attempt, &request, self.deadline_at(group, deadline)).await,
-                };
-                needs_later_build = needs_later_build && matches!(reply, Some(CommandReply::NotOwner { .. }));
-                let reply = match reply {
-                    Some(CommandReply::PartlyRead { read, build }) => {
-                        let until = self.deadline_at(group, deadline);
-                        match Box::pin(self.settle_reading(group, &request, (*read, build), until)).await {
-                            Next::Send(command) => {
-                                let request = CommandRequest { command, ..request.clone() };
-                                Box::pin(self.try_command(group, attempt, &request, until)).await
-                            }
-                            Next::Repeat => {
-                                needs_later_build = true;
-                                Some(CommandReply::TryAgain)
-                            }
-                            Next::Refuse => Some(CommandReply::Unavailable(Unavailable::unknown_fields(&request.key))),
-                        }
-                    }
-                    reply => reply,
-                };
-                // Only a full link is worth a retry. The caller must know about a full shard.
-                was_link_full |= reply.is_none();
-                match reply.unwrap_or(CommandReply::TryAgain) {
-                    CommandReply::NotOwner { hint } => self.learn(group, hint),
-                    CommandReply::TryAgain | CommandReply::PartlyRead { .. } => {}
-                    // An earlier attempt with the same key was faster. Its answer is stored by now.
-                    CommandReply::Duplicate if request.cause == Cause::Client => unknown = true,
-                    CommandReply::Unknown if may_repeat => unknown = true,
-                    // A refusal says that nothing happened, but that is true only of the last attempt.
-                    CommandReply::Unavailable(ref why) if unknown && !must_be_reported(why, &request.cause) => {
-                        return CommandReply::Unknown;
-                    }
-                    CommandReply::Unavailable(why) if request.cause == Cause::Client => {
-                        let why = self.0.registry.explain_refusal(&request.key, &request.command, why);
-                        return CommandReply::Unavailable(why);
-                    }
-                    other => return other,
-                }
-                attempt += 1;
-                if !pause(attempt, self.deadline_at(group, deadline)).await {
-                    return if unknown {
-                        CommandReply::Unknown
-                    } else if needs_later_build {
-                        CommandReply::Unavailable(Unavailable::unknown_fields(&request.key))
-                    } else if was_link_full {
-                        CommandReply::Unavailable(Unavailable::Overloaded { limit: "transport.window".into() })
-                    } else {
-                        CommandReply::Unavailable(Unavailable::NoQuorum { shard: group.shard() })
-                    };
-                }
-            }
-        })
-    }
-
-    /// Returns `None` if the link to the owner is full.
-    async fn try_command(
-        &self,
-        group: GroupId,
-        attempt: u32,
-        request: &CommandRequest,
-        deadline: Instant,
-    ) -> Option<CommandReply> {
-        match self.target(group, attempt) {
-            Target::Nobody => Some(CommandReply::NotOwner { hint: None }),
-            Target::Here(host) => {
-                let answer = tokio::time::timeout_at(deadline, host.command(request.clone())).await;
-                Some(answer.unwrap_or(CommandReply::Unknown))
-            }
-            Target::Node(node) => match self.send_with_deadline(node, Service::Command, request, deadline).await {
-                Ok(reply) => Some(reply),
-                Err(failure) => self.command_failed(group, failure),
-            },
-        }
-    }
-
-    /// Returns `None` if the link is full.
-    pub(super) fn command_failed(&self, group: GroupId, failure: SendFailure) -> Option<CommandReply> {
-        let reply = match failure {
-            SendFailure::Overloaded => return None,
-            SendFailure::NotSent => CommandReply::NotOwner { hint: None },
-            SendFailure::Lost => CommandReply::Unknown,
-        };
-        self.0.hints.lock().remove(&group);
-        Some(reply)
-    }
-
-    /// Answers a query. Tries as long as [`Router::command`].
-    pub fn query(&self, request: QueryRequest, timeout: Duration) -> BoxFuture<'_, Result<QueryReply, Unavailable>> {
-        Box::pin(async move {
-            let deadline = deadline_after(timeout);
-            let mut attempt = 0;
-            loop {
-                let group = self.group_of(&request.key)?;
-                let until = self.deadline_at(group, deadline);
-                let reply = match request.consistency {
-                    Consistency::Local => self.try_local(group, attempt, &request, until).await,
-                    Consistency::Linearizable => self.try_query(group, attempt, &request, until).await,
-                };
-                match reply {
-                    QueryReply::NotOwner { hint } => self.learn(group, hint),
-                    QueryReply::Unavailable(unavailable) => return Err(unavailable),
-                    answer => return Ok(answer),
-                }
-                attempt += 1;
-                if !pause(attempt, self.deadline_at(group, deadline)).await {
-                    return Err(Unavailable::NoQuorum { shard: group.shard() });
-                }
-            }
-        })
-    }
-
-    async fn try_query(&self, group: GroupId, attempt: u32, request: &QueryRequest, deadline: Instant) -> QueryReply {
-        match self.target(group, attempt) {
-            Target::Nobody => QueryReply::NotOwner { hint: None },
-            Target::Here(host) => {
-                let answer = tokio::time::timeout_at(deadline, host.query(request.clone(), None)).await;
-                answer.unwrap_or(QueryReply::NotOwner { hint: None })
-            }
-            Target::Node(node) => self.ask(node, group, request, deadline).await,
-        }
-    }
-
-    /// Asks this node's replica, or any other if there is none here.
-    async fn try_local(&self, group: GroupId, attempt: u32, request: &QueryRequest, deadline: Instant) -> QueryReply {
-        if let Some(host) = self.showing(group) {
-            return host.query(request.clone(), None).await;
-        }
-        match self.any_replica(group, attempt) {
-            Some(node) => self.ask(node, group, request, deadline).await,
-            None => QueryReply::NotOwner { hint: None },
-        }
-    }
-
-    async fn ask(&self, node: NodeId, group: GroupId, request: &QueryRequest, deadline: Instant) -> QueryReply {
-        match self.send(node, Service::Query, &self.confirmed(group, request), deadline).await {
-            Ok(reply) => reply,
-            Err(_) => {
-                self.0.hints.lock().remove(&group);
-                QueryReply::NotOwner { hint: None }
-            }
-        }
     }
 
     pub fn target(&self, group: GroupId, attempt: u32) -> Target {
@@ -485,12 +300,12 @@ impl Router {
     }
 
     /// This node's replica, if it can answer local reads.
-    fn showing(&self, group: GroupId) -> Option<Arc<ShardHost>> {
+    pub(super) fn showing(&self, group: GroupId) -> Option<Arc<ShardHost>> {
         self.host(group).filter(|host| host.has_rows_to_show())
     }
 
     /// A replica on another node; a different one for each attempt.
-    fn any_replica(&self, group: GroupId, attempt: u32) -> Option<NodeId> {
+    pub(super) fn any_replica(&self, group: GroupId, attempt: u32) -> Option<NodeId> {
         let routes = self.0.routes.read();
         let replicas = routes.placements.get(&group)?.replicas.iter().filter(|replica| **replica != self.0.me);
         let replicas: Vec<NodeId> = replicas.copied().collect();
@@ -505,7 +320,7 @@ impl Router {
         }
     }
 
-    pub async fn send<A: Serialize, R: DeserializeOwned>(
+    pub(super) async fn send<A: Serialize, R: DeserializeOwned>(
         &self,
         node: NodeId,
         service: Service,
@@ -513,11 +328,21 @@ impl Router {
         deadline: Instant,
     ) -> Result<R, SendFailure> {
         let body = wire::encode_in_buffer("request", request).map_err(|_| SendFailure::NotSent)?;
+        wire::decode("reply", &self.send_bytes(node, service, body, deadline).await?).map_err(|_| SendFailure::Lost)
+    }
+
+    pub(super) async fn send_bytes(
+        &self,
+        node: NodeId,
+        service: Service,
+        body: wire::Buffer,
+        deadline: Instant,
+    ) -> Result<Bytes, SendFailure> {
         let timeout = deadline.saturating_duration_since(Instant::now());
         let write_body = move |out: &mut BytesMut| out.extend_from_slice(body.as_ref());
         let reply = self.0.peers.request(node, Class::Command, service, timeout, write_body);
         match reply.await {
-            Ok(reply) => wire::decode("reply", &reply).map_err(|_| SendFailure::Lost),
+            Ok(reply) => Ok(reply),
             Err(transport::Error::NotConnected(_)) => Err(SendFailure::NotSent),
             Err(transport::Error::Overloaded(_)) => Err(SendFailure::Overloaded),
             Err(transport::Error::Refused { detail, .. }) => {
@@ -526,27 +351,6 @@ impl Router {
             }
             Err(transport::Error::TimedOut(_) | transport::Error::Broken(_)) => Err(SendFailure::Lost),
         }
-    }
-
-    /// Handles a peer's command. Never forwards it, so requests cannot go in circles.
-    pub async fn handle_command(&self, body: Bytes) -> Result<Bytes, String> {
-        let (request, left) = forwarding::decode_with_deadline::<CommandRequest>(&body).map_err(|e| e.to_string())?;
-        let reply = match self.host_for_command(&request.key) {
-            Ok(host) => tokio::time::timeout(left, host.command(request)).await.unwrap_or(CommandReply::Unknown),
-            Err(reply) => reply,
-        };
-        wire::encode("reply", &reply).map(Bytes::from).map_err(|e| e.to_string())
-    }
-
-    /// Handles a peer's query. Never forwards it.
-    pub async fn handle_query(&self, body: Bytes) -> Result<Bytes, String> {
-        let (request, confirmation): (QueryRequest, _) = forwarding::decode(&body).map_err(|e| e.to_string())?;
-        let reply = match self.group_of(&request.key).map(|group| self.host(group)) {
-            Ok(Some(host)) => host.query(request, confirmation).await,
-            Ok(None) => QueryReply::NotOwner { hint: None },
-            Err(why) => QueryReply::Unavailable(why),
-        };
-        wire::encode("reply", &reply).map(Bytes::from).map_err(|e| e.to_string())
     }
 
     /// Handles the request of a peer without replicas of some groups: returns the owners of the groups in which this
@@ -606,24 +410,12 @@ impl OtherShards for Router {
         self.layouts()
     }
 
-    fn short_of_space(&self) -> Option<String> {
-        self.0.short_of_space.lock().clone()
+    fn tells_done_below(&self, group: GroupId, timeout: Duration) -> BoxFuture<'_, Result<u64, Unavailable>> {
+        self.ask_group(group, TellsDoneBelow, timeout)
     }
 
-    fn ask(&self, group: GroupId, ask: Ask, timeout: Duration) -> BoxFuture<'_, Result<Answer, Unavailable>> {
-        self.ask_group(group, ask, timeout)
-    }
-
-    fn hosting_nodes(&self) -> Vec<NodeId> {
-        self.hosting_nodes()
-    }
-
-    fn ask_node(&self, node: NodeId, request: ShardRequest, timeout: Duration) -> BoxFuture<'_, Option<Answer>> {
-        self.ask_node(node, request, deadline_after(timeout))
-    }
-
-    fn tell_actor(&self, ask: ActorAsk) -> BoxFuture<'_, Result<(), Unavailable>> {
-        Box::pin(async move { self.ask_actor(ask, Awaited::Mailbox).await.map(drop) })
+    fn linked_nodes(&self) -> Vec<NodeId> {
+        self.linked_nodes()
     }
 
     fn command(&self, request: CommandRequest, timeout: Duration) -> BoxFuture<'_, CommandReply> {
@@ -633,11 +425,6 @@ impl OtherShards for Router {
     fn tells(&self, batch: TellBatch, timeout: Duration) -> BoxFuture<'_, Vec<usize>> {
         Box::pin(self.send_tells(batch, timeout))
     }
-}
-
-/// True for a refusal that the sender of an effect must see, because it gives the effect up after enough of them.
-fn must_be_reported(refusal: &Unavailable, cause: &Cause) -> bool {
-    *cause != Cause::Client && !matches!(refusal, Unavailable::DiskFull { .. } | Unavailable::Held)
 }
 
 pub enum SendFailure {

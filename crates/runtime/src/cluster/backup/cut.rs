@@ -7,14 +7,12 @@
 
 use super::{BackupHeader, BackupId, ShardHead, annex::Annex, download::Download, file::BackupWriter};
 use crate::{
+    backup::pins::{Cut, CutAnswer, CutAsk, HOLD_MAX},
     catalog::Layout,
     clock::now_ms,
     cluster::handle::Cluster,
     features::Feature,
-    owner::{
-        Answer, Ask, OtherShards as _,
-        cut::{CutAnswer, CutAsk, HOLD_MAX},
-    },
+    owner::OtherShards as _,
     replica::{registry::app_code::hand_off, transfer::backup::Part},
     request::Unavailable,
     routing::Router,
@@ -215,14 +213,14 @@ impl Pins {
     ) -> BoxStream<'static, Result<(GroupId, CutAnswer), Unavailable>> {
         let (router, layout, backup) = (self.router.clone(), self.layout, self.backup);
         let ask = move |shard: u16| {
-            let (router, ask) = (router.clone(), Ask::Cut { backup, ask: ask.clone() });
+            let (router, ask) = (router.clone(), Cut { backup, ask: ask.clone() });
             async move {
                 let (group, shard) = (layout.group(ShardId(shard)), ShardId(shard));
                 match router.ask_group(group, ask, timeout).await? {
-                    Answer::Cut(answer @ (CutAnswer::Held { .. } | CutAnswer::Done)) => Ok((group, answer)),
-                    Answer::Cut(CutAnswer::Busy) => Err(Unavailable::Overloaded { limit: ONE_CUT.into() }),
-                    Answer::Cut(CutAnswer::Full) => Err(Unavailable::Overloaded { limit: MANY.into() }),
-                    Answer::Cut(CutAnswer::Restoring) => Err(Unavailable::Restoring { shard }),
+                    answer @ (CutAnswer::Held { .. } | CutAnswer::Done) => Ok((group, answer)),
+                    CutAnswer::Busy => Err(Unavailable::Overloaded { limit: ONE_CUT.into() }),
+                    CutAnswer::Full => Err(Unavailable::Overloaded { limit: MANY.into() }),
+                    CutAnswer::Restoring => Err(Unavailable::Restoring { shard }),
                     _ => Err(Unavailable::NoQuorum { shard }),
                 }
             }
@@ -234,14 +232,14 @@ impl Pins {
         let deadline = Instant::now() + PIN_WAIT;
         let (router, backup) = (&self.router, self.backup);
         let pin = |(group, node): (GroupId, NodeId)| async move {
-            (group, node, router.ask_cut(node, (group, backup), CutAsk::Pin, deadline).await)
+            (group, node, router.ask_node(node, group, Cut { backup, ask: CutAsk::Pin }, deadline).await)
         };
         let asked = self.asked.clone();
         let answers: Vec<_> = stream::iter(asked).map(pin).buffer_unordered(ASKED).collect().await;
         for (group, node, answer) in answers {
             match answer {
-                Some(CutAnswer::Pinned(head)) => self.shards.push((head, node)),
-                Some(CutAnswer::Full) => return Err(Unavailable::Overloaded { limit: MANY.into() }),
+                Ok(CutAnswer::Pinned(head)) => self.shards.push((head, node)),
+                Ok(CutAnswer::Full) => return Err(Unavailable::Overloaded { limit: MANY.into() }),
                 _ => return Err(Unavailable::NoQuorum { shard: group.shard() }),
             }
         }
@@ -253,9 +251,9 @@ impl Pins {
     async fn keep(&self, shards: Vec<(GroupId, NodeId)>) {
         let deadline = Instant::now() + KEEP_EVERY;
         for some in shards.chunks(ASKED) {
-            let keep = some
-                .iter()
-                .map(|(group, node)| self.router.ask_cut(*node, (*group, self.backup), CutAsk::Keep, deadline));
+            let keep = some.iter().map(|(group, node)| {
+                self.router.ask_node(*node, *group, Cut { backup: self.backup, ask: CutAsk::Keep }, deadline)
+            });
             // A lost pin is noticed when its shard is read.
             join_all(keep).await;
         }
@@ -279,7 +277,9 @@ impl Drop for Pins {
         asked.extend(unknown);
         let end = async move {
             let deadline = Instant::now() + END_WAIT;
-            let all = asked.iter().map(|(group, node)| router.ask_cut(*node, (*group, backup), CutAsk::End, deadline));
+            let all = asked
+                .iter()
+                .map(|(group, node)| router.ask_node(*node, *group, Cut { backup, ask: CutAsk::End }, deadline));
             // An owner that does not get this request releases its shard after a timeout.
             join_all(all).await;
         };

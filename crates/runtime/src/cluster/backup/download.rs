@@ -13,10 +13,10 @@ use super::{
     cut::{BrokenOff, broken_off},
 };
 use crate::{
-    owner::{Answer, Ask, CutAnswer, CutAsk, ShardRequest},
+    backup::pins::{Cut, CutAnswer, CutAsk},
     replica::transfer::backup::{BATCH_BYTES_MAX, BATCHES_IN_FLIGHT, CHUNK_BYTES, Part},
     request::Unavailable,
-    routing::Router,
+    routing::{Refusal, Router},
 };
 use futures::{FutureExt as _, future::BoxFuture};
 use parking_lot::Mutex;
@@ -132,18 +132,17 @@ impl Nodes {
     async fn read(&self, group: GroupId, node: NodeId, ask: CutAsk) -> Result<Vec<Part>, BrokenOff> {
         let shard = group.shard();
         let began = Instant::now();
-        let request = ShardRequest { group, ask: Ask::Cut { backup: self.backup, ask } };
-        match self.router.ask_node(node, request, began + READ_WAIT).await {
-            Some(Answer::Cut(CutAnswer::Part(part))) => Ok(vec![part]),
-            Some(Answer::Cut(CutAnswer::Batch(parts))) => {
+        match self.router.ask_node(node, group, Cut { backup: self.backup, ask }, began + READ_WAIT).await {
+            Ok(CutAnswer::Part(part)) => Ok(vec![part]),
+            Ok(CutAnswer::Batch(parts)) => {
                 self.note_speed(node, &parts, began.elapsed());
                 Ok(parts)
             }
-            Some(Answer::Unavailable(Unavailable::Invalid { detail })) => {
+            Err(Refusal::Unavailable(Unavailable::Invalid { detail })) => {
                 Err(broken_off(&format!("node {node} has given up the data of shard {shard}: {detail}")))
             }
-            Some(_) => Err(broken_off(&format!("node {node} has not kept shard {shard}"))),
-            None => Err(broken_off(&format!("node {node}, which has shard {shard}, does not answer"))),
+            Err(Refusal::Unknown) => Err(broken_off(&format!("node {node}, which has shard {shard}, does not answer"))),
+            _ => Err(broken_off(&format!("node {node} has not kept shard {shard}"))),
         }
     }
 

@@ -16,9 +16,9 @@ mod pipeline;
 
 use super::{BackupHeader, BackupId, BackupReader, DamagedBackup, STATE_FORMAT, ShardHead, file::Section, waiting};
 use crate::{
+    backup::restorer::{BeginRestore, RestoreChunks, RestoreStep},
     catalog::SettingDifference,
     cluster::handle::Cluster,
-    owner::{Answer, Ask},
     replica::{
         Registry,
         transfer::backup::{CHUNK_PAIRS, Declined, NewChunk, Pairs, Reshard, Restore, RestoreAnswer, Unpacked},
@@ -392,8 +392,8 @@ impl Restoring {
 
     async fn begin_shard(&mut self, backup: BackupId, cluster: ClusterId, head: ShardHead) -> Result<(), RestoreError> {
         let shard = head.shard;
-        let begin = Ask::BeginRestore { backup, cluster, head };
-        accepted(shard, ask(&self.router, shard, begin, STEP_WAIT).await?).map(drop)
+        let begin = BeginRestore { backup, cluster, head };
+        accepted(shard, self.router.ask_shard(shard, begin, STEP_WAIT).await?).map(drop)
     }
 
     /// Checks that all shards can begin. Returns true if all of them already have this backup.
@@ -430,22 +430,15 @@ impl Restoring {
 
     async fn send(&mut self, backup: BackupId, shard: ShardId, step: Restore) -> Result<RestoreAnswer, RestoreError> {
         let wait = if step == Restore::Probe { PROBE_WAIT } else { STEP_WAIT };
-        accepted(shard, ask(&self.router, shard, Ask::Restore { backup, step }, wait).await?)
+        accepted(shard, self.router.ask_shard(shard, RestoreStep { backup, step }, wait).await?)
     }
 }
 
 fn pipeline(router: Router, backup: BackupId) -> Pipeline {
     Pipeline::new(Box::new(move |shard, chunks| {
         let router = router.clone();
-        Box::pin(async move { ask(&router, shard, Ask::RestoreChunks { backup, chunks }, STEP_WAIT).await })
+        Box::pin(async move { router.ask_shard(shard, RestoreChunks { backup, chunks }, STEP_WAIT).await })
     }))
-}
-
-async fn ask(router: &Router, shard: ShardId, ask: Ask, wait: Duration) -> Result<RestoreAnswer, Unavailable> {
-    match router.ask_shard(shard, ask, wait).await? {
-        Answer::Restore(answer) => Ok(answer),
-        _ => Err(Unavailable::unexpected_reply()),
-    }
 }
 
 fn accepted(shard: ShardId, answer: RestoreAnswer) -> Result<RestoreAnswer, RestoreError> {

@@ -2,18 +2,20 @@
 
 use super::{BackupId, ShardHead};
 use crate::{
+    backup::restorer::{RestoreChunks, RestoreStep},
     catalog::Catalog,
     cluster::{
         Clock, Cluster, Consistency,
         builder::{in_memory_configs, in_memory_links},
     },
     node::{Engines, Node},
-    owner::{Answer, Ask, Services},
     replica::{
         Registry,
         rows::keys,
         transfer::backup::{Declined, Restore, RestoreAnswer, encode_chunk, size_tests::Watched},
     },
+    routing::Request,
+    services::Services,
 };
 use bytes::Bytes;
 use futures::{TryStreamExt as _, future::join_all, stream};
@@ -22,7 +24,7 @@ use quorate_net::{impairment::Impairments, transport::memory::Network};
 use std::{sync::Arc, time::Duration};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
-const DONE: Answer = Answer::Restore(RestoreAnswer::Done);
+const DONE: RestoreAnswer = RestoreAnswer::Done;
 
 /// An entity that keeps a text.
 struct Note;
@@ -57,21 +59,21 @@ async fn restore(cluster: &Cluster, file: &[Bytes]) {
     cluster.restore(stream::iter(file.iter().cloned().map(Ok::<_, String>))).await.expect("restored");
 }
 
-async fn ask_first_shard(cluster: &Cluster, ask: Ask) -> Answer {
+async fn ask_first_shard(cluster: &Cluster, ask: impl Request<Response = RestoreAnswer>) -> RestoreAnswer {
     let (router, _) = cluster.way().await.expect("it has joined");
     router.ask_shard(ShardId(0), ask, TIMEOUT).await.expect("it has an owner")
 }
 
-async fn begin(cluster: &Cluster, backup: BackupId) -> Answer {
+async fn begin(cluster: &Cluster, backup: BackupId) -> RestoreAnswer {
     let head = ShardHead { shard: ShardId(0), term: 1, index: 1, effects: 0, timers: 0, origins: Vec::new() };
-    ask_first_shard(cluster, Ask::Restore { backup, step: Restore::Begin { cluster: ClusterId(1), head } }).await
+    ask_first_shard(cluster, RestoreStep { backup, step: Restore::Begin { cluster: ClusterId(1), head } }).await
 }
 
 /// Sends a chunk with this number of new rows.
-async fn send_chunk(cluster: &Cluster, backup: BackupId, number: u64, rows: u64) -> Answer {
+async fn send_chunk(cluster: &Cluster, backup: BackupId, number: u64, rows: u64) -> RestoreAnswer {
     let pairs = (1..=rows).map(|row| (keys::received(GroupId(0), number * rows + row).into_vec(), Bytes::new()));
     let chunks = vec![(number, encode_chunk(&pairs.collect()).expect("encodes"))];
-    ask_first_shard(cluster, Ask::RestoreChunks { backup, chunks }).await
+    ask_first_shard(cluster, RestoreChunks { backup, chunks }).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -118,7 +120,7 @@ async fn large_unfinished_restore_is_deleted_in_several_requests() {
     for number in 0..4 {
         assert_eq!(send_chunk(&cluster, unfinished, number, 9000).await, DONE);
     }
-    let declined = Answer::Restore(RestoreAnswer::Declined(Declined::OtherBackup));
+    let declined = RestoreAnswer::Declined(Declined::OtherBackup);
     assert_eq!(begin(&cluster, BackupId::random()).await, declined, "one request deletes only a part");
     restore(&cluster, &file).await;
     original.shutdown().await;

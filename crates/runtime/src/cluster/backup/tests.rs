@@ -2,11 +2,11 @@
 
 use super::{BackupHeader, BackupId, BackupWriter, RestoreError, STATE_FORMAT, ShardHead};
 use crate::{
-    cluster::{AskOptions, Cluster, tests::Tally},
-    owner::{
-        Answer, Ask,
-        cut::{CutAnswer, CutAsk, HOLD_MAX},
+    backup::{
+        pins::{Cut, CutAnswer, CutAsk, HOLD_MAX},
+        restorer::RestoreStep,
     },
+    cluster::{AskOptions, Cluster, tests::Tally},
     replica::transfer::backup::{Restore, RestoreAnswer, decode_chunk},
     request::Idempotency,
     routing::Router,
@@ -57,16 +57,16 @@ impl Part {
 
     /// Holds the shard. Returns the node that holds it, or `None` if that failed.
     async fn hold(&self) -> Option<NodeId> {
-        let ask = Ask::Cut { backup: self.backup, ask: CutAsk::Hold };
+        let ask = Cut { backup: self.backup, ask: CutAsk::Hold };
         match self.router.ask_group(self.group, ask, PATIENCE).await.expect("it has an owner") {
-            Answer::Cut(CutAnswer::Held { by }) => Some(by),
+            CutAnswer::Held { by } => Some(by),
             _ => None,
         }
     }
 
     async fn ask(&self, node: NodeId, ask: CutAsk) -> CutAnswer {
         let deadline = tokio::time::Instant::now() + PATIENCE;
-        self.router.ask_cut(node, (self.group, self.backup), ask, deadline).await.expect("it answers")
+        self.router.ask_node(node, self.group, Cut { backup: self.backup, ask }, deadline).await.expect("it answers")
     }
 
     /// The number of events in the pinned shard.
@@ -212,9 +212,9 @@ async fn a_restore_that_has_begun_and_meets_data_is_given_up_on_all_shards() {
     let begun = header.shards.iter().find(|head| head.shard.0 != part.group.0).expect("another shard").clone();
     let group = GroupId(begun.shard.0);
     let begin = Restore::Begin { cluster: header.cluster, head: begun };
-    let ask = Ask::Restore { backup: part.backup, step: begin };
+    let ask = RestoreStep { backup: part.backup, step: begin };
     let answer = part.router.ask_group(group, ask, PATIENCE).await.expect("it has an owner");
-    assert_eq!(answer, Answer::Restore(RestoreAnswer::Done));
+    assert_eq!(answer, RestoreAnswer::Done);
     let host = part.router.host(group).expect("a replica of each shard");
     host.machine().restoring().wait_for(|restoring| *restoring).await.expect("it runs");
 

@@ -6,7 +6,7 @@
 
 use crate::{
     cluster::{Cluster, StartError},
-    owner::{Answer, Ask, hold::HoldAsk},
+    inspection::hold::HoldAsk,
 };
 use quorate_entity::ShardId;
 use std::{env, ffi::OsStr, time::Duration};
@@ -48,7 +48,7 @@ impl Cluster {
     async fn last_shard_serves(&self) -> bool {
         let Ok(router) = self.founded_way().await else { return false };
         let last = ShardId(router.shards() - 1);
-        matches!(router.ask_shard(last, Ask::Hold(HoldAsk::Look), ANSWER_TIMEOUT).await, Ok(Answer::Hold(_)))
+        router.ask_shard(last, HoldAsk::Look, ANSWER_TIMEOUT).await.is_ok()
     }
 }
 

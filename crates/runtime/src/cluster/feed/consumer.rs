@@ -8,7 +8,7 @@
 //! cursor, or can compute it from that of an old shard.
 
 use super::{FeedCursor, FeedOptions};
-use crate::{cluster::ChangeKind, owner::consumers::ConsumerReport};
+use crate::{cluster::ChangeKind, inspection::consumers::ConsumerReport};
 use crate::{
     cluster::{AskError, AskOptions, Builder, Cluster, EntityRef, FeedChange, FeedError, NodeHandle, OwnedShard},
     replica::rows::keys::CURSOR_TYPE,

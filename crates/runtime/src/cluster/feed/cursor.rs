@@ -3,7 +3,7 @@
 //! Its text is hexadecimal: shard and position in bincode, and a checksum. The checksum has no secret, because a cursor
 //! from another cluster must be told apart from a damaged one. A cursor grants no access.
 
-use crate::owner::feed::{
+use crate::feed::{
     Position,
     messages::{FeedError, Start},
 };

@@ -17,14 +17,13 @@ pub use settings::{FeedPart, FeedSettings, FeedStatus};
 use super::handle::Cluster;
 use crate::{
     clock::millis,
-    owner::{
-        Answer, Ask,
-        feed::{
-            changes::FeedChange,
-            messages::{FeedAnswer, FeedAsk, FeedError, Page, Read, Start, Succession},
-        },
+    feed::{
+        changes::FeedChange,
+        messages::{FeedError, Page, Read, Start, Succession},
+        shard::{FindSuccession, Wait},
     },
     request::Unavailable,
+    routing::Request,
 };
 use futures::future::BoxFuture;
 use quorate_entity::ShardId;
@@ -144,13 +143,12 @@ impl ShardFeed {
         if !is_of_shard {
             return Ok(Vec::new());
         }
-        match self.ask(FeedAsk::Succession(position.clone()), Duration::ZERO).await? {
-            FeedAnswer::Succession(Some(Succession { position, shards_then, shards_now })) => {
+        match self.ask(FindSuccession(position.clone()), Duration::ZERO).await? {
+            Some(Succession { position, shards_then, shards_now }) => {
                 let shards = (self.shard.0..shards_now).step_by(usize::from(shards_then)).map(ShardId);
                 Ok(shards.map(|shard| (shard, FeedCursor::at(shard, position.clone()))).collect())
             }
-            FeedAnswer::Succession(None) => Ok(Vec::new()),
-            _ => Err(Unavailable::unexpected_reply()),
+            None => Ok(Vec::new()),
         }
     }
 
@@ -211,8 +209,8 @@ impl ShardFeed {
         loop {
             tokio::time::sleep(EMPTY_PAUSE).await;
             let wait = deadline.saturating_duration_since(Instant::now()).min(WAIT_STEP);
-            let answer = self.ask(FeedAsk::Wait { index, timeout_ms: millis(wait) }, wait).await;
-            if !matches!(answer, Ok(FeedAnswer::Waited { has_grown: false })) {
+            let answer = self.ask(Wait { index, timeout_ms: millis(wait) }, wait).await;
+            if answer != Ok(false) {
                 return;
             }
         }
@@ -221,19 +219,13 @@ impl ShardFeed {
     async fn page(&self, start: Start, options: &FeedOptions) -> Result<Page, FeedError> {
         let (types, limit) = (options.types.clone(), options.limit.clamp(1, FEED_LIMIT_MAX));
         let read = Read { start, types, limit, has_events: options.events, has_state: options.state };
-        match self.ask(FeedAsk::Read(read), Duration::ZERO).await? {
-            FeedAnswer::Page(page) => page,
-            _ => Err(Unavailable::unexpected_reply().into()),
-        }
+        self.ask(read, Duration::ZERO).await?
     }
 
     /// The owner may wait for `wait`, in addition to the usual time limit.
-    async fn ask(&self, ask: FeedAsk, wait: Duration) -> Result<FeedAnswer, Unavailable> {
+    async fn ask<R: Request>(&self, request: R, wait: Duration) -> Result<R::Response, Unavailable> {
         let timeout = self.cluster.config().shard.command_timeout;
         let router = self.cluster.node().router(timeout).await?;
-        match router.ask_shard(self.shard, Ask::Feed(ask), timeout + wait).await? {
-            Answer::Feed(answer) => Ok(answer),
-            _ => Err(Unavailable::unexpected_reply()),
-        }
+        router.ask_shard(self.shard, request, timeout + wait).await
     }
 }

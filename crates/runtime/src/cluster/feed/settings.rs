@@ -11,12 +11,10 @@ use super::{FeedCursor, ShardFeed};
 use crate::{
     clock::millis,
     cluster::{AskError, Cluster, Extension, NodeHandle},
-    owner::{
-        feed::messages::{FeedAnswer, FeedAsk, FeedError},
-        services::OwnedShard,
-    },
+    feed::{messages::FeedError, shard::SetFeed},
     replica::{applied::feed::Settings, rows::keys::FEED_SETTINGS_TYPE},
     request::{Consistency, Unavailable},
+    services::OwnedShard,
 };
 use futures::future::join_all;
 use quorate_entity::{Context, Decision, Entity, ShardId};
@@ -174,9 +172,7 @@ impl Cluster {
 impl ShardFeed {
     /// Gives the shard these settings, unless it has them or later ones.
     pub(super) async fn send_settings(&self, settings: Settings) -> Result<FeedPart, Unavailable> {
-        let FeedAnswer::Bounds(bounds) = self.ask(FeedAsk::Set(settings), Duration::ZERO).await? else {
-            return Err(Unavailable::unexpected_reply());
-        };
+        let bounds = self.ask(SetFeed(settings), Duration::ZERO).await?;
         let shard = self.shard;
         let cursors = bounds.map(|(oldest, newest)| (FeedCursor::at(shard, oldest), FeedCursor::at(shard, newest)));
         let (oldest, newest) = cursors.unzip();

@@ -156,7 +156,7 @@ async fn comparison_and_copy_go_on_after_the_store_has_revoked_their_pins() {
     cluster.ready(PATIENCE).await.unwrap();
     cluster.entity::<Tally>("a").ask(7_u64).await.unwrap();
     let host = cluster.node().router(PATIENCE).await.unwrap().host(GroupId(0)).unwrap();
-    let has_failed = || host.scans().last().map(|last| last.has_failed);
+    let has_failed = || crate::comparison::Scans::of(&host).last().map(|last| last.has_failed);
 
     revoke_pins(true);
     until("a scan fails", async || has_failed() == Some(true)).await;

@@ -2,8 +2,9 @@
 
 use super::{Feed, MemberSeen};
 use crate::{
-    node::{parts::InCluster, status::MemberStatuses, types::MemberStatus},
+    node::{status::MemberStatuses, types::MemberStatus},
     replication::{Group, Leadership},
+    routing::InCluster,
 };
 use quorate_entity::NodeId;
 use quorate_net::membership;

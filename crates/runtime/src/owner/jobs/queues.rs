@@ -2,7 +2,7 @@
 
 use super::throttle::{Start, Throttles};
 use crate::{
-    owner::OtherShards,
+    owner::other_shards::OtherShards,
     replica::{Registry, TaskQueue},
 };
 use parking_lot::Mutex;

@@ -6,12 +6,8 @@
 //! Lanes exist only in the owner's memory. The next owner builds them from the outbox, where the numbers of effects give
 //! the order. It may repeat settled tells, which their receivers recognise.
 
-use super::pipeline::Pipeline;
-use crate::{
-    owner::{retry_limit::RetryLimit, turns::Turns},
-    replica::Options,
-    request::CausalChain,
-};
+use super::{pipeline::Pipeline, turns::Turns};
+use crate::{owner::retry_limit::RetryLimit, replica::Options, request::CausalChain};
 use foldhash::HashMap;
 use parking_lot::Mutex;
 use quorate_entity::{__private::invariant, EntityKey};

@@ -4,7 +4,11 @@
 //! leave a full outbox. So there is a reserve for the effects that are furthest down their chains: they go first, and
 //! make room for the others. A flood uses up the reserve, too, and then waits.
 
-use crate::{owner::session::Session, request::CausalChain};
+use super::Outbox;
+use crate::{
+    replica::{Options, ShardMachine},
+    request::CausalChain,
+};
 use parking_lot::Mutex;
 use quorate_entity::GroupId;
 use std::{
@@ -37,7 +41,7 @@ pub struct Claim {
 }
 
 impl Room {
-    /// Counts the effects of a command with this chain. Call [`has_room`] first.
+    /// Counts the effects of a command with this chain. Call [`Outbox::has_room`] first.
     pub fn claim(&self, chain: CausalChain, effects: usize) -> Option<Claim> {
         is_limited(chain, effects).then(|| {
             let key = (chain.root, chain.length.saturating_add(1));
@@ -74,29 +78,31 @@ impl Drop for Claim {
     }
 }
 
-/// Checks if a command with this chain may add this number of effects to the outbox.
-pub fn has_room(session: &Session, chain: CausalChain, effects: usize) -> bool {
-    if !is_limited(chain, effects) {
-        return true;
-    }
-    let (root, limit) = (chain.root, session.options.outbox_per_cause);
-    let mut by_length: BTreeMap<u32, usize> = {
-        let uncommitted = session.outbox.room.uncommitted.lock();
-        uncommitted.range((root, 0)..=(root, u32::MAX)).map(|((_, length), count)| (*length, *count)).collect()
-    };
-    let (waiting, outbox_len) = session.machine.look(|state| (state.waiting_of(root), state.outbox.len()));
-    // Without this exception, two entities with many requests for each other would deadlock: the answers of each wait
-    // behind its own requests.
-    let blocked = if outbox_len < session.options.outbox / 2 { session.outbox.lanes.blocked_of(root) } else { 0 };
-    if (waiting + by_length.values().sum::<usize>()).saturating_sub(blocked) < limit {
-        return true;
-    }
-    session.machine.look(|state| {
-        for outgoing in state.outbox.values().filter(|outgoing| outgoing.chain.root == root) {
-            *by_length.entry(outgoing.chain.length).or_default() += 1;
+impl Outbox {
+    /// Checks if a command with this chain may add this number of effects to the outbox.
+    pub fn has_room(&self, machine: &ShardMachine, options: &Options, chain: CausalChain, effects: usize) -> bool {
+        if !is_limited(chain, effects) {
+            return true;
         }
-    });
-    may_use_reserve(&by_length, chain.length, blocked, limit)
+        let (root, limit) = (chain.root, options.outbox_per_cause);
+        let mut by_length: BTreeMap<u32, usize> = {
+            let uncommitted = self.room.uncommitted.lock();
+            uncommitted.range((root, 0)..=(root, u32::MAX)).map(|((_, length), count)| (*length, *count)).collect()
+        };
+        let (waiting, outbox_len) = machine.look(|state| (state.waiting_of(root), state.outbox.len()));
+        // Without this exception, two entities with many requests for each other would deadlock: the answers of each wait
+        // behind its own requests.
+        let blocked = if outbox_len < options.outbox / 2 { self.lanes.blocked_of(root) } else { 0 };
+        if (waiting + by_length.values().sum::<usize>()).saturating_sub(blocked) < limit {
+            return true;
+        }
+        machine.look(|state| {
+            for outgoing in state.outbox.values().filter(|outgoing| outgoing.chain.root == root) {
+                *by_length.entry(outgoing.chain.length).or_default() += 1;
+            }
+        });
+        may_use_reserve(&by_length, chain.length, blocked, limit)
+    }
 }
 
 /// One effect is always allowed, because it replaces the one that caused the command. So entities can always pass on or
