@@ -1,6 +1,6 @@
 //! Shows the queues of a shard: their names, counts, ages and workers. No cost here grows with the number of tasks.
 
-use super::{Dispatcher, Reply, Request, workers::Worker};
+use super::{Dispatcher, Reply, Request, tracker::Tracker, workers::Worker};
 use crate::{
     queues::{
         self, Queue,
@@ -12,7 +12,7 @@ use crate::{
     },
 };
 use quorate_entity::Place;
-use quorate_runtime::cluster::{Cluster, Unavailable};
+use quorate_runtime::cluster::{Cluster, OwnedShard, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, time::Duration};
 
@@ -62,51 +62,51 @@ pub async fn queue_names(
     Ok(names.into_iter().take(limit).collect())
 }
 
-impl Dispatcher {
-    pub(super) fn activity(&self, queue: &str) -> Result<Activity, Unavailable> {
-        let workers = {
-            let mut index = self.index.lock();
-            let open = index.queue(&self.shard, queue)?;
-            open.workers.present(&open.running.by_worker, self.shard.now_ms())
-        };
-        let list = (HANDED_BACK, &*prefix(queue));
-        let handed_back = self.shard.counts::<Task>(list, None, 1)?.pop().map_or(0, |(_, count)| count);
-        let handed_back_reason = match self.shard.places::<Task>(list, None, usize::from(handed_back > 0))?.pop() {
-            Some(latest) => self.shard.look::<Task, _>(&latest.id, |task| task.last_error.clone())?.flatten(),
-            None => None,
-        };
-        let sweeps = self.shard.look::<Sweeps, _>(queue, Bounds::clone)?.unwrap_or_default();
-        Ok(Activity { backlog: self.backlog(queue)?, workers, handed_back, handed_back_reason, sweeps })
-    }
+/// The owner's part of [`activity`].
+pub(super) fn read(tracker: &Tracker<Task>, queue: &str) -> Result<Activity, Unavailable> {
+    let shard = &tracker.shard;
+    let workers = tracker.workers(queue)?;
+    let list = (HANDED_BACK, &*prefix(queue));
+    let handed_back = shard.counts::<Task>(list, None, 1)?.pop().map_or(0, |(_, count)| count);
+    let handed_back_reason = match shard.places::<Task>(list, None, usize::from(handed_back > 0))?.pop() {
+        Some(latest) => shard.look::<Task, _>(&latest.id, |task| task.last_error.clone())?.flatten(),
+        None => None,
+    };
+    let sweeps = shard.look::<Sweeps, _>(queue, Bounds::clone)?.unwrap_or_default();
+    Ok(Activity { backlog: backlog(tracker, queue)?, workers, handed_back, handed_back_reason, sweeps })
+}
 
-    pub(super) fn backlog(&self, queue: &str) -> Result<Backlog, Unavailable> {
-        let found = self.shard.counts::<Task>((QUEUE_STATUS, &prefix(queue)), None, Status::ALL.len())?;
-        let status_of = |of: &str| Status::ALL.into_iter().find(|status| queue_status(queue, *status) == of);
-        let counts = found.iter().filter_map(|(of, count)| Some((status_of(of)?, *count))).collect();
-        let mut backlog = Backlog { counts, oldest_queued_ms: None };
-        if backlog.count(Status::Queued) > 0 {
-            backlog.oldest_queued_ms =
-                self.index.lock().queue(&self.shard, queue)?.oldest_queued_ms(&self.shard, queue)?;
-        }
-        Ok(backlog)
+pub(super) fn backlog(tracker: &Tracker<Task>, queue: &str) -> Result<Backlog, Unavailable> {
+    let shard = &tracker.shard;
+    let found = shard.counts::<Task>((QUEUE_STATUS, &prefix(queue)), None, Status::ALL.len())?;
+    let status_of = |of: &str| Status::ALL.into_iter().find(|status| queue_status(queue, *status) == of);
+    let counts = found.iter().filter_map(|(of, count)| Some((status_of(of)?, *count))).collect();
+    let mut backlog = Backlog { counts, oldest_queued_ms: None };
+    if backlog.count(Status::Queued) > 0 {
+        backlog.oldest_queued_ms = tracker.with_queue(queue, |open| open.oldest_queued_ms(shard, queue))??;
     }
+    Ok(backlog)
+}
 
-    pub(super) fn queue_names(&self, after: Option<&str>, limit: usize) -> Result<Vec<String>, Unavailable> {
-        let mut names = self.queues_with_tasks(after, limit)?;
-        let place = after.map(|name| Place { order: 0, id: name.to_owned() });
-        names.extend(
-            self.shard.places::<Queue>((queues::ALL, ""), place.as_ref(), limit)?.into_iter().map(|place| place.id),
-        );
-        let index = self.index.lock();
-        names.extend(index.with_workers(self.shard.now_ms()).filter(|name| Some(*name) > after).map(str::to_owned));
-        Ok(names.into_iter().take(limit).collect())
-    }
+/// One shard's part of [`queue_names`].
+pub(super) fn names(tracker: &Tracker<Task>, after: Option<&str>, limit: usize) -> Result<Vec<String>, Unavailable> {
+    let shard = &tracker.shard;
+    let mut names = queues_with_tasks(shard, after, limit)?;
+    let place = after.map(|name| Place { order: 0, id: name.to_owned() });
+    names.extend(shard.places::<Queue>((queues::ALL, ""), place.as_ref(), limit)?.into_iter().map(|place| place.id));
+    let index = tracker.index.lock();
+    names.extend(index.with_workers(shard.now_ms()).filter(|name| Some(*name) > after).map(str::to_owned));
+    Ok(names.into_iter().take(limit).collect())
+}
 
-    pub(super) fn queues_with_tasks(&self, after: Option<&str>, limit: usize) -> Result<BTreeSet<String>, Unavailable> {
-        // `~` sorts after the name of each status.
-        let after = after.map(|name| prefix(name) + "~");
-        let found = self.shard.counts::<Task>((QUEUE_STATUS, ""), after.as_deref(), limit * Status::ALL.len())?;
-        let names: BTreeSet<&str> = found.iter().filter_map(|(of, _)| Some(of.split_once(' ')?.0)).collect();
-        Ok(names.into_iter().take(limit).map(str::to_owned).collect())
-    }
+pub(super) fn queues_with_tasks(
+    shard: &OwnedShard,
+    after: Option<&str>,
+    limit: usize,
+) -> Result<BTreeSet<String>, Unavailable> {
+    // `~` sorts after the name of each status.
+    let after = after.map(|name| prefix(name) + "~");
+    let found = shard.counts::<Task>((QUEUE_STATUS, ""), after.as_deref(), limit * Status::ALL.len())?;
+    let names: BTreeSet<&str> = found.iter().filter_map(|(of, _)| Some(of.split_once(' ')?.0)).collect();
+    Ok(names.into_iter().take(limit).map(str::to_owned).collect())
 }

@@ -1,6 +1,6 @@
 //! Completes several tasks of a queue.
 
-use super::{Dispatcher, Refused, Reply, Request, outlives_keys, stopping::Notice};
+use super::{Dispatcher, Refused, Reply, Request, commands::Commands, notes::Notes, outlives_keys, stopping::Notice};
 use crate::{
     json::JsonText,
     tasks::{self, Rejection, Task},
@@ -43,15 +43,17 @@ pub async fn complete(
     }
 }
 
-impl Dispatcher {
-    pub(super) async fn complete(
-        &self,
-        request: Complete,
-        name: Option<&str>,
-    ) -> Result<Vec<Result<(), Rejection>>, Refused> {
-        let cluster = self.cluster()?;
+/// The owner's handler of a [`Complete`].
+pub(super) struct Completion<'a> {
+    pub commands: &'a Commands<Task>,
+    pub notes: &'a Notes<Task>,
+}
+
+impl Completion<'_> {
+    pub async fn complete(&self, request: Complete, name: Option<&str>) -> Result<Vec<Result<(), Rejection>>, Refused> {
+        let cluster = self.commands.cluster()?;
         let completed = request.tasks.into_iter().map(|task| self.complete_one(&cluster, task, name));
-        self.join_results(join_all(completed).await)
+        self.commands.join_results(join_all(completed).await)
     }
 
     async fn complete_one(
@@ -61,19 +63,19 @@ impl Dispatcher {
         name: Option<&str>,
     ) -> Result<Result<(), Rejection>, Refused> {
         let is_deleted_since = |state: &tasks::State| state.later.is_deleted && state.is_settled_by(task.token);
-        if name.is_some() && self.shard.look::<Task, _>(&task.id, is_deleted_since)? == Some(true) {
+        if name.is_some() && self.commands.shard.look::<Task, _>(&task.id, is_deleted_since)? == Some(true) {
             return Ok(Ok(()));
         }
         // A task recognises a repetition by its token. The answer is stored only if the task may be deleted before the key.
         let stays = |task: &tasks::State| task.spec.as_ref().is_some_and(|spec| outlives_keys(cluster, &spec.policy));
         let idempotency = match name {
-            Some(name) if self.shard.look::<Task, _>(&task.id, stays)? != Some(true) => {
+            Some(name) if self.commands.shard.look::<Task, _>(&task.id, stays)? != Some(true) => {
                 Some(Idempotency { key: format!("{name}-{:x}", task.token), fingerprint: [0; 16] })
             }
             _ => None,
         };
         let command = tasks::Command::Complete { token: task.token, result: task.result };
-        match self.ask(cluster, &task.id, command, AskOptions { idempotency, ..AskOptions::default() }).await {
+        match self.commands.ask(cluster, &task.id, command, AskOptions { idempotency, ..AskOptions::default() }).await {
             Ok(answer) => {
                 metrics::counter!("quorate_queue_tasks_total", "event" => "completed")
                     .increment(u64::from(!answer.replayed));
@@ -81,7 +83,7 @@ impl Dispatcher {
             }
             Err(AskError::Rejected(rejection) | AskError::RejectedBefore(rejection)) => {
                 let notice = Notice { id: task.id, token: task.token, lease_ms: None };
-                Box::pin(self.note_stopping(&notice)).await?;
+                Box::pin(self.notes.note_stopping(&notice)).await?;
                 Ok(Err(rejection))
             }
             Err(error) => Err(error.into()),

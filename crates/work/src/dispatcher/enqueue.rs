@@ -1,6 +1,13 @@
 //! Creates tasks: for clients, for schedules, and for the effects of entities.
 
-use super::{ASK_PAUSE, Dispatcher, Refused, Reply, Request, outlives_keys};
+use super::{
+    Dispatcher, Refused, Reply, Request,
+    announce::Announcer,
+    commands::{ASK_PAUSE, Commands},
+    outlives_keys,
+    tracker::Tracker,
+    unique::UniqueKeys,
+};
 use crate::{
     queues::Queue,
     tasks::{self, Extras, Holder, NewTask, Policy, Spec, Task},
@@ -9,11 +16,14 @@ use futures::future::join_all;
 use quorate_entity::SKIPPED_VERSIONS_MIN;
 use quorate_runtime::{
     __private::Attempts,
-    cluster::{AskOptions, Cluster, Consistency, Idempotency, Receipt, Unavailable},
+    cluster::{AskOptions, Cluster, Consistency, Idempotency, OwnedShard, Receipt, Unavailable},
 };
 use serde::{Deserialize, Serialize};
 use std::{
-    sync::{Arc, atomic::Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -61,17 +71,40 @@ pub async fn enqueue(cluster: &Cluster, request: Enqueue, timeout: Duration) -> 
     }
 }
 
-impl Dispatcher {
-    pub(super) async fn enqueue(self: &Arc<Self>, request: Enqueue) -> Result<Vec<Enqueued>, Refused> {
+pub(super) struct Enqueuer {
+    shard: OwnedShard,
+    commands: Arc<Commands<Task>>,
+    tracker: Arc<Tracker<Task>>,
+    keys: Arc<UniqueKeys>,
+    announcer: Announcer,
+    /// The last sequence number of a task.
+    sequence: AtomicU64,
+}
+
+impl Enqueuer {
+    pub fn new(
+        commands: &Arc<Commands<Task>>,
+        tracker: &Arc<Tracker<Task>>,
+        keys: &Arc<UniqueKeys>,
+        announcer: Announcer,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            shard: tracker.shard.clone(),
+            commands: commands.clone(),
+            tracker: tracker.clone(),
+            keys: keys.clone(),
+            announcer,
+            sequence: AtomicU64::new(0),
+        })
+    }
+
+    pub async fn enqueue(self: &Arc<Self>, request: Enqueue) -> Result<Vec<Enqueued>, Refused> {
         let Enqueue { queue, tasks, idempotency } = request;
-        let (purge_bound, _enqueuing) = {
-            let mut index = self.index.lock();
-            let open = index.queue(&self.shard, &queue)?;
-            (open.purge_bound, open.gathering.enqueue(tasks.len()))
-        };
+        let (purge_bound, _enqueuing) =
+            self.tracker.with_queue(&queue, |open| (open.purge_bound, open.gathering.enqueue(tasks.len())))?;
         // The owner that began the purge may have had a clock that was ahead.
         self.sequence.fetch_max(purge_bound, Ordering::AcqRel);
-        let cluster = self.cluster()?;
+        let cluster = self.commands.cluster()?;
         // The index learns of new settings only after they are acknowledged, so they are read from the queue itself.
         let settings = self.shard.look::<Queue, _>(&queue, Clone::clone)?;
         let (is_configured, settings) = (settings.is_some(), settings.unwrap_or_default());
@@ -85,14 +118,14 @@ impl Dispatcher {
             let is_kept =
                 |key: &Idempotency| is_configured && !matches!(self.shard.kept_reply::<Task>(&new.id, key), Ok(None));
             let idempotency = idempotency.clone().filter(|key| !is_known_by_id || is_kept(key));
-            let (dispatcher, cluster, queue) = (self.clone(), cluster.clone(), queue.clone());
-            Creation { dispatcher, cluster, queue, idempotency, is_batch }.run(sequence, new, policy)
+            let (enqueuer, cluster, queue) = (self.clone(), cluster.clone(), queue.clone());
+            Creation { enqueuer, cluster, queue, idempotency, is_batch }.run(sequence, new, policy)
         });
-        self.join_results(join_all(created).await)
+        self.commands.join_results(join_all(created).await)
     }
 
     /// Reserves numbers that are higher than all before, also than those of earlier owners: they count microseconds.
-    pub(super) fn sequences(&self, count: u64) -> u64 {
+    pub fn sequences(&self, count: u64) -> u64 {
         let now_us = self.shard.now_ms().saturating_mul(1000);
         let reserve = |last: u64| Some(last.max(now_us) + count);
         // The closure always returns a number.
@@ -110,7 +143,7 @@ fn after_attempts(error: impl Into<Refused>, attempts: &mut Attempts) -> Refused
 }
 
 struct Creation {
-    dispatcher: Arc<Dispatcher>,
+    enqueuer: Arc<Enqueuer>,
     cluster: Cluster,
     queue: String,
     idempotency: Option<Idempotency>,
@@ -120,7 +153,7 @@ struct Creation {
 impl Creation {
     async fn run(self, sequence: u64, new: NewTask, policy: Policy) -> Result<Enqueued, Refused> {
         let id = new.id.clone();
-        let is_due = new.run_at_ms <= self.dispatcher.shard.now_ms();
+        let is_due = new.run_at_ms <= self.enqueuer.shard.now_ms();
         let is_plain = is_due && new.unique_key.is_none() && new.extras.key.is_none();
         let spec = Box::new(Spec {
             queue: self.queue.clone(),
@@ -139,18 +172,18 @@ impl Creation {
             Extras { key, is_named_by_key } => tasks::Command::CreateWith { spec, key, or_claim: is_named_by_key },
         };
         if is_plain && !self.is_batch {
-            return Box::pin(self.dispatcher.announcing(&id, self.ask(&id, create))).await;
+            return Box::pin(self.enqueuer.announcer.announcing(&id, self.ask(&id, create))).await;
         }
         let Some(key) = new.unique_key else { return self.ask(&id, create).await };
         // The lock of the key must be kept until the outcome is known.
-        self.dispatcher.clone().detached(async move { self.run_unique(&id, &key, create).await }).await
+        self.enqueuer.commands.clone().detached(async move { self.run_unique(&id, &key, create).await }).await
     }
 
     async fn run_unique(self, id: &str, key: &str, create: tasks::Command) -> Result<Enqueued, Refused> {
-        let _one_at_a_time = self.dispatcher.lock_unique(&self.queue, key).await;
+        let _one_at_a_time = self.enqueuer.keys.lock(&self.queue, key).await;
         let mut attempts = Attempts::default();
         loop {
-            let created = match self.dispatcher.holder(&self.cluster, &self.queue, key).await {
+            let created = match self.enqueuer.keys.holder(&self.cluster, &self.queue, key).await {
                 Ok(Some(holder)) if holder.id != id => self.ask(id, self.refer(holder)).await,
                 Ok(_) => self.ask(id, create.clone()).await,
                 Err(error) => return Err(after_attempts(error, &mut attempts)),
@@ -183,7 +216,7 @@ impl Creation {
 
     async fn ask(&self, id: &str, command: tasks::Command) -> Result<Enqueued, Refused> {
         let options = AskOptions { idempotency: self.idempotency.clone(), ..AskOptions::default() };
-        let answer = self.dispatcher.ask(&self.cluster, id, command, options).await?;
+        let answer = self.enqueuer.commands.ask(&self.cluster, id, command, options).await?;
         let (replayed, receipt) = (answer.replayed, answer.receipt);
         let created = |creation, replayed, version: u64| match version >= SKIPPED_VERSIONS_MIN {
             true => Enqueued::CreatedAbove { creation, replayed, receipt, version },

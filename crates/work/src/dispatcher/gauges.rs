@@ -3,8 +3,8 @@
 //! A *round* measures all queues, a bounded number in each second. The most important ones get their own series. One
 //! more series has the sum of all others, so sums and maxima over the series are true.
 
-use super::Dispatcher;
-use crate::tasks::Status;
+use super::{activity, tracker::Tracker};
+use crate::tasks::{Status, Task};
 use metrics::{Gauge, gauge};
 use quorate_runtime::cluster::Unavailable;
 use std::{cmp::Reverse, collections::HashMap, sync::Arc, time::Duration};
@@ -31,59 +31,59 @@ struct Round {
     others: Option<Measured>,
 }
 
-/// The metrics of one queue. They are 0 once this is dropped: the queue is empty, or the next owner reports it.
+/// A gauge that is 0 once this is dropped: nothing is left to count, or the next owner reports it.
+pub(super) struct Reported(pub Gauge);
+
 struct QueueGauges {
-    tasks: [Gauge; STATUSES.len()],
-    oldest: Gauge,
+    tasks: [Reported; STATUSES.len()],
+    oldest: Reported,
 }
 
-impl Dispatcher {
-    /// Runs until the session ends.
-    pub(super) async fn measure(self: Arc<Self>) {
-        let mut gauges = HashMap::new();
-        loop {
-            if let Err(error) = self.set_gauges(&mut gauges).await {
-                tracing::error!(%error, "the dispatcher cannot measure its queues");
-            }
-            tokio::time::sleep(MEASURE_EVERY).await;
+/// Runs until the session ends.
+pub(super) async fn measure(tracker: Arc<Tracker<Task>>) {
+    let mut gauges = HashMap::new();
+    loop {
+        if let Err(error) = set_gauges(&tracker, &mut gauges).await {
+            tracing::error!(%error, "the dispatcher cannot measure its queues");
         }
+        tokio::time::sleep(MEASURE_EVERY).await;
     }
+}
 
-    async fn set_gauges(&self, gauges: &mut HashMap<String, QueueGauges>) -> Result<(), Unavailable> {
-        let Round { mut shown, others } = self.measure_round(gauges).await?;
-        // No queue can have this name. The shards of a node need a series each.
-        shown.extend(others.map(|others| (format!("(others of shard {})", self.shard.id().0), others)));
-        let mut before = std::mem::take(gauges);
-        for (queue, measured) in shown {
-            let of_queue = before.remove(&queue).unwrap_or_else(|| QueueGauges::of(&queue));
-            of_queue.set(measured);
-            gauges.insert(queue, of_queue);
+async fn set_gauges(tracker: &Tracker<Task>, gauges: &mut HashMap<String, QueueGauges>) -> Result<(), Unavailable> {
+    let Round { mut shown, others } = measure_round(tracker, gauges).await?;
+    // No queue can have this name. The shards of a node need a series each.
+    shown.extend(others.map(|others| (format!("(others of shard {})", tracker.shard.id().0), others)));
+    let mut before = std::mem::take(gauges);
+    for (queue, measured) in shown {
+        let of_queue = before.remove(&queue).unwrap_or_else(|| QueueGauges::of(&queue));
+        of_queue.set(measured);
+        gauges.insert(queue, of_queue);
+    }
+    Ok(())
+}
+
+async fn measure_round(tracker: &Tracker<Task>, gauges: &HashMap<String, QueueGauges>) -> Result<Round, Unavailable> {
+    let mut round = Round::default();
+    let mut after: Option<String> = None;
+    loop {
+        let mut queues = activity::queues_with_tasks(&tracker.shard, after.as_deref(), STEP)?;
+        for queue in &queues {
+            round.shown.push((queue.clone(), measure_queue(tracker, queue)?));
         }
-        Ok(())
-    }
-
-    async fn measure_round(&self, gauges: &HashMap<String, QueueGauges>) -> Result<Round, Unavailable> {
-        let mut round = Round::default();
-        let mut after: Option<String> = None;
-        loop {
-            let mut queues = self.queues_with_tasks(after.as_deref(), STEP)?;
-            for queue in &queues {
-                round.shown.push((queue.clone(), self.measure_queue(queue)?));
-            }
-            round.keep_most_important(|queue| gauges.contains_key(queue));
-            if queues.len() < STEP {
-                return Ok(round);
-            }
-            after = queues.pop_last();
-            tokio::time::sleep(MEASURE_EVERY).await;
+        round.keep_most_important(|queue| gauges.contains_key(queue));
+        if queues.len() < STEP {
+            return Ok(round);
         }
+        after = queues.pop_last();
+        tokio::time::sleep(MEASURE_EVERY).await;
     }
+}
 
-    fn measure_queue(&self, queue: &str) -> Result<Measured, Unavailable> {
-        let backlog = self.backlog(queue)?;
-        let waited_ms = backlog.oldest_queued_ms.map_or(0, |since_ms| self.shard.now_ms().saturating_sub(since_ms));
-        Ok(Measured { tasks: STATUSES.map(|status| backlog.count(status)), waited_ms })
-    }
+fn measure_queue(tracker: &Tracker<Task>, queue: &str) -> Result<Measured, Unavailable> {
+    let backlog = activity::backlog(tracker, queue)?;
+    let waited_ms = backlog.oldest_queued_ms.map_or(0, |since_ms| tracker.shard.now_ms().saturating_sub(since_ms));
+    Ok(Measured { tasks: STATUSES.map(|status| backlog.count(status)), waited_ms })
 }
 
 impl Round {
@@ -108,18 +108,19 @@ impl QueueGauges {
     fn of(queue: &str) -> Self {
         let tasks =
             |status: Status| gauge!("quorate_queue_tasks", "queue" => queue.to_owned(), "status" => status.name());
-        Self { tasks: STATUSES.map(tasks), oldest: gauge!("quorate_queue_oldest_seconds", "queue" => queue.to_owned()) }
+        let tasks = STATUSES.map(tasks).map(Reported);
+        Self { tasks, oldest: Reported(gauge!("quorate_queue_oldest_seconds", "queue" => queue.to_owned())) }
     }
 
     fn set(&self, measured: Measured) {
-        self.tasks.iter().zip(measured.tasks).for_each(|(gauge, count)| gauge.set(count as f64));
-        self.oldest.set(measured.waited_ms as f64 / 1000.0);
+        self.tasks.iter().zip(measured.tasks).for_each(|(gauge, count)| gauge.0.set(count as f64));
+        self.oldest.0.set(measured.waited_ms as f64 / 1000.0);
     }
 }
 
-impl Drop for QueueGauges {
+impl Drop for Reported {
     fn drop(&mut self) {
-        self.set(Measured::default());
+        self.0.set(0.0);
     }
 }
 

@@ -1,10 +1,11 @@
 //! [`Leasable`]: an entity type that the dispatcher gives to workers.
 
 use super::{
-    lease::{LeaseRequest, LeasedTask, for_worker},
+    lease::LeaseRequest,
     open_queue::Seen,
     running::SeenLease,
     stopping::Interruption,
+    task_lease::{LeasedTask, for_worker},
     wake::task_wake_command,
 };
 use crate::{

@@ -1,19 +1,17 @@
-//! Leases tasks to workers.
+//! [`Leases`]: lets workers wait, and leases tasks or runs to them.
 
 use super::{
-    Dispatcher, Refused, Reply, Request, keyed_lease::Once, leasable::Leasable, notes, open_queue::Taken,
-    wake::WAKE_STEP,
+    Refused,
+    commands::Commands,
+    leasable::Leasable,
+    notes::{self, Notes},
+    open_queue::Taken,
+    tracker::Tracker,
+    wake::{WAKE_STEP, Waker},
 };
-use crate::{
-    json::JsonText,
-    queues::Settings,
-    tasks::{self, Spec, Task, id::is_hook},
-};
+use crate::{queues::Settings, tasks::id::is_hook};
 use futures::future::join_all;
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{AskError, AskOptions, Cluster, Idempotency, OwnedShard, Unavailable},
-};
+use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Idempotency, OwnedShard, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{
     sync::{
@@ -42,70 +40,6 @@ pub struct LeaseRequest {
     pub is_last: bool,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Leased {
-    pub tasks: Vec<LeasedTask>,
-    /// True if it is the first answer to the idempotency key again.
-    pub replayed: bool,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LeasedTask {
-    pub id: String,
-    pub payload: JsonText,
-    pub attempt: u32,
-    pub token: u64,
-    pub until_ms: u64,
-    /// Sent beside the task, in the reply to `LeaseWith`.
-    #[serde(skip)]
-    pub attempts_max: Option<u32>,
-    /// Sent beside the task, in the reply to `LeaseWithPriorities`.
-    #[serde(skip)]
-    pub priority: Option<u8>,
-}
-
-/// The `attempts_max` and the `priority` of a leased task.
-pub type Rules = (Option<u32>, Option<u8>);
-
-/// Leases tasks at the owner of their queue.
-pub async fn lease(cluster: &Cluster, request: LeaseRequest, timeout: Duration) -> Result<Leased, Refused> {
-    let form =
-        if cluster.supports(Feature::LeasePriorities) { Request::LeaseWithPriorities } else { Request::LeaseWith };
-    let waiting = |wait_ms| form(LeaseRequest { wait_ms, ..request.clone() });
-    match cluster.wait_at_owner::<Dispatcher>(&request.queue, request.wait_ms, waiting, timeout).await? {
-        Reply::LeasedWith(answer) => {
-            let (mut leased, attempts_max) = answer?;
-            leased.tasks.iter_mut().zip(attempts_max).for_each(|(task, attempts_max)| task.attempts_max = attempts_max);
-            Ok(leased)
-        }
-        Reply::LeasedWithPriorities(answer) => {
-            let (mut leased, rules) = answer?;
-            leased.tasks.iter_mut().zip(rules).for_each(|(task, rules)| (task.attempts_max, task.priority) = rules);
-            Ok(leased)
-        }
-        _ => Err(Unavailable::unexpected_reply().into()),
-    }
-}
-
-impl Leased {
-    pub(super) fn with_attempts_max(self) -> (Self, Vec<Option<u32>>) {
-        let attempts_max = self.tasks.iter().map(|task| task.attempts_max).collect();
-        (self, attempts_max)
-    }
-
-    pub(super) fn with_rules(self) -> (Self, Vec<Rules>) {
-        let rules = self.tasks.iter().map(|task| (task.attempts_max, task.priority)).collect();
-        (self, rules)
-    }
-}
-
-impl LeasedTask {
-    pub(super) fn of(id: &str, spec: &Spec, attempt: u32, token: u64, until_ms: u64) -> Self {
-        let (attempts_max, priority) = (Some(spec.policy.retry.attempts_max), Some(spec.priority));
-        Self { id: id.to_owned(), payload: spec.payload.clone(), attempt, token, until_ms, attempts_max, priority }
-    }
-}
-
 /// Counts a request in progress until it is dropped.
 struct Waiting<'a>(&'a AtomicUsize);
 
@@ -128,60 +62,52 @@ impl Drop for Waiting<'_> {
 /// The result of one try to lease tasks.
 pub(super) enum Try<T> {
     Leased(Vec<T>),
+    /// The request is a repetition, and these are its earlier leases.
+    Replayed(Vec<T>),
     /// No task is free. If the rate is the reason, there may be one at this time.
     Nothing(Option<Instant>),
 }
 
-impl Dispatcher {
-    pub(super) async fn lease(self: &Arc<Self>, request: LeaseRequest) -> Result<Leased, Refused> {
-        let request = &request;
-        let try_once = |is_over: bool| async move {
-            let Some(key) = request.idempotency.clone() else { return Ok(Once::First(self.try_lease(request).await?)) };
-            let this = self.clone();
-            let request = request.clone();
-            // Its leases must be stored under the key even if the caller is lost, because it may ask again.
-            self.detached(Box::pin(
-                async move { this.try_lease_once(&request, &key, is_over && request.is_last).await },
-            ))
-            .await
-        };
-        let (tasks, replayed) = self.wait_for_leases(request, try_once).await?;
-        Ok(Leased { tasks, replayed })
+pub(super) struct Leases<E> {
+    shard: OwnedShard,
+    commands: Arc<Commands<E>>,
+    tracker: Arc<Tracker<E>>,
+    waker: Arc<Waker<E>>,
+    notes: Arc<Notes<E>>,
+    /// Number of lease requests in progress.
+    waiting: AtomicUsize,
+}
+
+impl<E: Leasable> Leases<E> {
+    pub fn new(
+        commands: &Arc<Commands<E>>,
+        tracker: &Arc<Tracker<E>>,
+        waker: &Arc<Waker<E>>,
+        notes: &Arc<Notes<E>>,
+    ) -> Self {
+        Self {
+            shard: tracker.shard.clone(),
+            commands: commands.clone(),
+            tracker: tracker.clone(),
+            waker: waker.clone(),
+            notes: notes.clone(),
+            waiting: AtomicUsize::new(0),
+        }
     }
-}
 
-/// A task as its worker gets it. `None` if the task is deleted, or has expired.
-pub(super) fn for_worker(
-    shard: &OwnedShard,
-    id: &str,
-    attempt: u32,
-    token: u64,
-    until_ms: u64,
-) -> Result<Option<LeasedTask>, Unavailable> {
-    let now_ms = shard.now_ms();
-    let leased = |task: &tasks::State| {
-        let spec = task.spec.as_ref().filter(|_| !task.later.is_deleted && !task.at(now_ms).has_expired)?;
-        Some(LeasedTask::of(id, spec, attempt, token, until_ms))
-    };
-    Ok(shard.look::<Task, _>(id, leased)?.flatten())
-}
-
-impl<E: Leasable> Dispatcher<E> {
     /// Calls `try_once` whenever there may be something to lease, and with `true` when the wait is over. Returns the
     /// leases, and `true` if they are those of an earlier request.
-    pub(super) async fn wait_for_leases<Tried: Future<Output = Result<Once<E::Leased>, Refused>>>(
+    pub async fn wait_for_leases<Tried: Future<Output = Result<Try<E::Leased>, Refused>>>(
         &self,
         request: &LeaseRequest,
         try_once: impl Fn(bool) -> Tried,
     ) -> Result<(Vec<E::Leased>, bool), Refused> {
         let _waiting = Waiting::begin(&self.waiting)?;
         let deadline = Instant::now() + Duration::from_millis(request.wait_ms);
-        let (changed, waits_ended, gathering) = {
-            let mut index = self.index.lock();
-            let queue = index.queue(&self.shard, &request.queue)?;
+        let (changed, waits_ended, gathering) = self.tracker.with_queue(&request.queue, |queue| {
             queue.workers.see(&request.worker, self.shard.now_ms());
             (queue.changed(), queue.waits_ended.clone(), queue.gathering.clone())
-        };
+        })?;
         self.end_leases_that_ran_out(&request.queue).await?;
         loop {
             gathering.wait(request.max, deadline).await;
@@ -189,13 +115,13 @@ impl<E: Leasable> Dispatcher<E> {
             let tried = try_once(is_over).await;
             // This request may have been notified in place of another one.
             let next = match tried.inspect_err(|_| changed.notify_one())? {
-                Once::Replayed(tasks) => {
+                Try::Replayed(tasks) => {
                     changed.notify_one();
                     return Ok((tasks, true));
                 }
-                Once::First(Try::Leased(tasks)) => return Ok((tasks, false)),
-                Once::First(Try::Nothing(_)) if is_over => return Ok((Vec::new(), false)),
-                Once::First(Try::Nothing(at)) => at.map_or(deadline, |at| at.min(deadline)),
+                Try::Leased(tasks) => return Ok((tasks, false)),
+                Try::Nothing(_) if is_over => return Ok((Vec::new(), false)),
+                Try::Nothing(at) => at.map_or(deadline, |at| at.min(deadline)),
             };
             let goes_on = async {
                 tokio::select! {
@@ -210,25 +136,19 @@ impl<E: Leasable> Dispatcher<E> {
         }
     }
 
-    /// Gives the waiting requests of a queue an empty answer. Those of nodes that go on are sent again.
-    pub(super) fn end_waits(&self, queue: &str) -> Result<(), Unavailable> {
-        self.index.lock().queue(&self.shard, queue)?.waits_ended.notify_waiters();
-        Ok(())
-    }
-
     /// Frees these tasks and their places, even if many other tasks wait to be woken before them.
     async fn end_leases_that_ran_out(&self, queue: &str) -> Result<(), Unavailable> {
-        let ids = self.index.lock().queue(&self.shard, queue)?.running.run_out(self.shard.now_ms(), WAKE_STEP);
+        let ids = self.tracker.with_queue(queue, |open| open.running.run_out(self.shard.now_ms(), WAKE_STEP))?;
         if !ids.is_empty() {
-            self.wake(&ids).await;
+            self.waker.wake(&ids).await;
         }
         Ok(())
     }
 
-    pub(super) async fn try_lease(&self, request: &LeaseRequest) -> Result<Try<E::Leased>, Unavailable> {
+    pub async fn try_lease(&self, request: &LeaseRequest) -> Result<Try<E::Leased>, Unavailable> {
         loop {
             let (taken, settings) = {
-                let mut index = self.index.lock();
+                let mut index = self.tracker.index.lock();
                 let queue = index.queue(&self.shard, &request.queue)?;
                 (queue.take::<E>(&self.shard, &request.queue, request.max)?, queue.settings.clone())
             };
@@ -240,8 +160,8 @@ impl<E: Leasable> Dispatcher<E> {
             let leased = self.lease_all(request, ids, &settings).await?;
             if !leased.is_empty() {
                 if uses_rate && let Some(note) = notes::of_lease(&self.shard, &request.queue, &settings) {
-                    self.index.lock().unsaved.insert(notes::rate_id(&request.queue), note);
-                    Box::pin(self.save_notes()).await;
+                    self.tracker.index.lock().unsaved.insert(notes::rate_id(&request.queue), note);
+                    Box::pin(self.notes.save()).await;
                 }
                 return Ok(Try::Leased(leased));
             }
@@ -256,8 +176,8 @@ impl<E: Leasable> Dispatcher<E> {
         ids: Vec<Arc<str>>,
         settings: &Settings,
     ) -> Result<Vec<E::Leased>, Unavailable> {
-        let _taken = TakenTasks { dispatcher: self, queue: &request.queue, ids: &ids };
-        let cluster = self.cluster()?;
+        let _taken = TakenTasks { tracker: &self.tracker, queue: &request.queue, ids: &ids };
+        let cluster = self.commands.cluster()?;
         let (command, is_keyed) = (E::lease_command(request, settings), request.idempotency.is_some());
         let asks: Vec<_> = ids.iter().map(|id| self.ask_for_lease(&cluster, id, command.clone(), is_keyed)).collect();
         let answers = join_all(asks).await;
@@ -285,8 +205,8 @@ impl<E: Leasable> Dispatcher<E> {
         is_keyed: bool,
     ) -> Result<E::Reply, AskError<E::Rejection>> {
         let answer = match is_keyed {
-            true => self.ask_until_known(cluster, id, command, AskOptions::default()).await,
-            false => self.ask(cluster, id, command, AskOptions::default()).await,
+            true => self.commands.ask_until_known(cluster, id, command, AskOptions::default()).await,
+            false => self.commands.ask(cluster, id, command, AskOptions::default()).await,
         };
         answer.map(|answer| answer.reply)
     }
@@ -294,7 +214,7 @@ impl<E: Leasable> Dispatcher<E> {
 
 /// Tasks that are being leased. When it is dropped, the index gets their present state.
 struct TakenTasks<'a, E: Leasable> {
-    dispatcher: &'a Dispatcher<E>,
+    tracker: &'a Tracker<E>,
     queue: &'a str,
     ids: &'a [Arc<str>],
 }
@@ -302,8 +222,8 @@ struct TakenTasks<'a, E: Leasable> {
 impl<E: Leasable> Drop for TakenTasks<'_, E> {
     fn drop(&mut self) {
         // One lock for both, so that the limits of the queue count these tasks at all times.
-        let mut index = self.dispatcher.index.lock();
+        let mut index = self.tracker.index.lock();
         index.leased(self.queue, self.ids);
-        self.ids.iter().for_each(|id| self.dispatcher.update_in(&mut index, id));
+        self.ids.iter().for_each(|id| self.tracker.update_in(&mut index, id));
     }
 }

@@ -2,14 +2,19 @@
 //!
 //! Most queues have no notes. They are about [attempts that stop](super::stopping), and about slow rates.
 
-use super::{ASK_PAUSE, Dispatcher, leasable::Leasable, stopping::Attempt};
+use super::{
+    commands::ASK_PAUSE,
+    leasable::Leasable,
+    stopping::{self, Attempt, Notice},
+    tracker::Tracker,
+};
 use crate::{
     queues::{Never, Settings},
-    tasks::id,
+    tasks::{Task, id},
 };
 use futures::future::join_all;
 use quorate_entity::{Context, Decision, Effect, Entity, Row};
-use quorate_runtime::cluster::{Cluster, OwnedShard, Unavailable};
+use quorate_runtime::cluster::{Cluster, NodeHandle, OwnedShard, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -126,31 +131,44 @@ pub fn read(shard: &OwnedShard, queue: &str) -> Result<BTreeMap<Arc<str>, Subjec
     }
 }
 
-impl<E: Leasable> Dispatcher<E> {
+/// Stores the unsaved notes of an index.
+pub struct Notes<E> {
+    node: NodeHandle,
+    tracker: Arc<Tracker<E>>,
+    saving: tokio::sync::Mutex<()>,
+}
+
+impl<E: Leasable> Notes<E> {
+    pub fn start(node: NodeHandle, tracker: &Arc<Tracker<E>>) -> Arc<Self> {
+        let notes = Arc::new(Self { node, tracker: tracker.clone(), saving: tokio::sync::Mutex::default() });
+        tracker.shard.spawn(notes.clone().keep_saved());
+        notes
+    }
+
     /// Stores the notes for which no request waits, and those that could not be stored at once.
-    pub(super) async fn keep_notes_saved(self: Arc<Self>) {
+    async fn keep_saved(self: Arc<Self>) {
         loop {
-            self.notes_changed.notified().await;
-            self.shard.until_not_held().await;
-            if !self.save_notes().await {
+            self.tracker.notes_changed.notified().await;
+            self.tracker.shard.until_not_held().await;
+            if !self.save().await {
                 tokio::time::sleep(ASK_PAUSE).await;
             }
         }
     }
 
-    /// Stores the notes that exist now. Returns `false` if some are left for [`Dispatcher::keep_notes_saved`].
-    pub(super) async fn save_notes(&self) -> bool {
+    /// Stores the notes that exist now. Returns `false` if some are left for [`Self::keep_saved`].
+    pub async fn save(&self) -> bool {
         // An older note must not overtake a newer one.
-        let _one_at_a_time = self.saving_notes.lock().await;
-        let Ok(cluster) = self.cluster() else { return false };
+        let _one_at_a_time = self.saving.lock().await;
+        let Some(cluster) = self.node.cluster() else { return false };
         // A note stays unsaved until it is stored, because this future may be dropped.
-        let notes: Vec<_> = self.index.lock().unsaved.clone().into_iter().collect();
+        let notes: Vec<_> = self.tracker.index.lock().unsaved.clone().into_iter().collect();
         for step in notes.chunks(STEP) {
             if !Box::pin(store(&cluster, step)).await {
-                self.notes_changed.notify_one();
+                self.tracker.notes_changed.notify_one();
                 return false;
             }
-            let unsaved = &mut self.index.lock().unsaved;
+            let unsaved = &mut self.tracker.index.lock().unsaved;
             for (id, note) in step {
                 if unsaved.get(id) == Some(note) {
                     unsaved.remove(id);
@@ -158,6 +176,17 @@ impl<E: Leasable> Dispatcher<E> {
             }
         }
         true
+    }
+}
+
+impl Notes<Task> {
+    pub async fn note_stopping(&self, notice: &Notice) -> Result<(), Unavailable> {
+        if stopping::apply_notice(&self.tracker, notice)? {
+            // The caller may be lost before the note is stored.
+            self.tracker.notes_changed.notify_one();
+            self.save().await;
+        }
+        Ok(())
     }
 }
 

@@ -1,9 +1,9 @@
 //! Runs failed tasks again. That goes through the dispatcher, because a task takes its unique key again.
 
-use super::{Dispatcher, Refused, Reply, Request};
+use super::{Dispatcher, Refused, Reply, Request, commands::Commands, unique::UniqueKeys};
 use crate::tasks::{self, End, Phase, Rejection, Task};
 use quorate_entity::Entity;
-use quorate_runtime::cluster::{Answer, AskError, AskOptions, Cluster, Idempotency, Receipt, Unavailable};
+use quorate_runtime::cluster::{Answer, AskError, AskOptions, Cluster, Idempotency, OwnedShard, Receipt, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::OwnedMutexGuard;
@@ -68,31 +68,41 @@ pub async fn retry_failed(
     })
 }
 
-impl Dispatcher {
-    pub(super) async fn retry(self: Arc<Self>, id: String) -> Result<Retried, Refused> {
-        let cluster = self.cluster()?;
+pub(super) struct Retries {
+    commands: Arc<Commands<Task>>,
+    keys: Arc<UniqueKeys>,
+}
+
+impl Retries {
+    pub fn new(commands: &Arc<Commands<Task>>, keys: Arc<UniqueKeys>) -> Arc<Self> {
+        Arc::new(Self { commands: commands.clone(), keys })
+    }
+
+    pub async fn retry(self: Arc<Self>, id: String) -> Result<Retried, Refused> {
+        let cluster = self.commands.cluster()?;
         let (_one_at_a_time, holder) = self.lock_key_of(&cluster, &id).await?;
         if let Some(by) = holder {
-            let has_failed = self.shard.look::<Task, _>(&id, |task| task.phase == Phase::Ended(End::Failed))?;
+            let has_failed =
+                self.commands.shard.look::<Task, _>(&id, |task| task.phase == Phase::Ended(End::Failed))?;
             return Ok(if has_failed == Some(false) { Retried::Done } else { Retried::KeyTaken { by } });
         }
-        match self.ask_until_known(&cluster, &id, tasks::Command::Retry, AskOptions::default()).await {
+        match self.commands.ask_until_known(&cluster, &id, tasks::Command::Retry, AskOptions::default()).await {
             Ok(_) => Ok(Retried::Done),
             Err(AskError::Rejected(Rejection::NotFound)) => Ok(Retried::NotFound),
             Err(error) => Err(error.into()),
         }
     }
 
-    pub(super) async fn retry_failed(self: Arc<Self>, request: RetryFailed) -> Result<Outcome, Refused> {
-        let (cluster, RetryFailed { id, idempotency, if_version }) = (self.cluster()?, request);
+    pub async fn retry_failed(self: Arc<Self>, request: RetryFailed) -> Result<Outcome, Refused> {
+        let (cluster, RetryFailed { id, idempotency, if_version }) = (self.commands.cluster()?, request);
         let (one_at_a_time, holder) = self.lock_key_of(&cluster, &id).await?;
         let options = AskOptions { idempotency: Some(idempotency), if_version, timeout: None };
-        let asked = self.ask_until_known(&cluster, &id, tasks::Command::RetryFailed { holder }, options).await;
+        let asked = self.commands.ask_until_known(&cluster, &id, tasks::Command::RetryFailed { holder }, options).await;
         drop(one_at_a_time);
         match asked {
             Ok(Answer { reply, version, replayed, receipt }) => {
                 // The task is retried, whatever becomes of its letter.
-                _ = self.discard_outdated_letters(|of| of == id).await;
+                _ = discard_outdated_letters(&self.commands.shard, |of| of == id).await;
                 Ok(Outcome::Done { version, replayed, receipt, reply })
             }
             Err(AskError::Rejected(reason)) => Ok(Outcome::Rejected(reason)),
@@ -111,36 +121,41 @@ impl Dispatcher {
         let key_of = |task: &tasks::State| {
             task.spec.as_ref().and_then(|spec| Some((spec.queue.clone(), spec.unique_key.clone()?)))
         };
-        let Some((queue, key)) = self.shard.look::<Task, _>(id, key_of)?.flatten() else { return Ok((None, None)) };
-        let lock = self.lock_unique(&queue, &key).await;
-        let holder = self.holder(cluster, &queue, &key).await?;
+        let Some((queue, key)) = self.commands.shard.look::<Task, _>(id, key_of)?.flatten() else {
+            return Ok((None, None));
+        };
+        let lock = self.keys.lock(&queue, &key).await;
+        let holder = self.keys.holder(cluster, &queue, &key).await?;
         Ok((Some(lock), holder.map(|holder| holder.id).filter(|holder| holder != id)))
     }
+}
 
-    /// Discards the dead letters of the chosen tasks that have been retried since. An operator who retried such a letter
-    /// after the task's retention would run it once more.
-    pub(super) async fn discard_outdated_letters(&self, is_chosen: impl Fn(&str) -> bool) -> Result<(), Unavailable> {
-        let mut after = None;
-        loop {
-            let letters = self.shard.dead_letters(after, LETTERS_STEP)?;
-            let Some((last, ..)) = letters.last() else { return Ok(()) };
-            after = Some(*last);
-            let mut outdated = Vec::new();
-            for (letter, of, at_ms) in letters {
-                let is_retried = |task: &tasks::State| {
-                    !task.later.is_deleted && (task.phase != Phase::Ended(End::Failed) || task.updated_at_ms > at_ms)
-                };
-                if &*of.entity_type == Task::TYPE
-                    && is_chosen(&of.id)
-                    && self.shard.look::<Task, _>(&of.id, is_retried)? == Some(true)
-                {
-                    outdated.push(letter);
-                }
+/// Discards the dead letters of the chosen tasks that have been retried since. An operator who retried such a letter
+/// after the task's retention would run it once more.
+pub(super) async fn discard_outdated_letters(
+    shard: &OwnedShard,
+    is_chosen: impl Fn(&str) -> bool,
+) -> Result<(), Unavailable> {
+    let mut after = None;
+    loop {
+        let letters = shard.dead_letters(after, LETTERS_STEP)?;
+        let Some((last, ..)) = letters.last() else { return Ok(()) };
+        after = Some(*last);
+        let mut outdated = Vec::new();
+        for (letter, of, at_ms) in letters {
+            let is_retried = |task: &tasks::State| {
+                !task.later.is_deleted && (task.phase != Phase::Ended(End::Failed) || task.updated_at_ms > at_ms)
+            };
+            if &*of.entity_type == Task::TYPE
+                && is_chosen(&of.id)
+                && shard.look::<Task, _>(&of.id, is_retried)? == Some(true)
+            {
+                outdated.push(letter);
             }
-            if !outdated.is_empty() {
-                self.shard.discard_dead_letters(&outdated).await?;
-            }
-            tokio::task::yield_now().await;
         }
+        if !outdated.is_empty() {
+            shard.discard_dead_letters(&outdated).await?;
+        }
+        tokio::task::yield_now().await;
     }
 }

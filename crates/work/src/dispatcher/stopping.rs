@@ -9,8 +9,9 @@
 use super::{
     Dispatcher, Request,
     running::{SeenLease, Tally},
+    tracker::Tracker,
 };
-use crate::tasks::{End, Phase, State, id, token};
+use crate::tasks::{End, Phase, State, Task, id, token};
 use quorate_runtime::cluster::{Cluster, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -68,30 +69,19 @@ pub async fn send(cluster: &Cluster, notice: Notice) {
     }
 }
 
-impl Dispatcher {
-    pub(super) async fn note_stopping(&self, notice: &Notice) -> Result<(), Unavailable> {
-        if self.apply_notice(notice)? {
-            // The caller may be lost before the note is stored.
-            self.notes_changed.notify_one();
-            self.save_notes().await;
-        }
-        Ok(())
-    }
-
-    /// Returns `false` if the notice is about no attempt that has a place.
-    fn apply_notice(&self, notice: &Notice) -> Result<bool, Unavailable> {
-        let Some(name) = id::queue_of(&notice.id) else { return Ok(false) };
-        let id: Arc<str> = notice.id.as_str().into();
-        let mut index = self.index.lock();
-        // The index may not know yet that the task has ended.
-        self.update_in(&mut index, &id);
-        let queue = index.queue(&self.shard, name)?;
-        let Some(attempt) = queue.stopping.apply(&id, notice, self.shard.now_ms()) else { return Ok(false) };
-        queue.changed().notify_one();
-        let note = queue.note_of(name, attempt);
-        index.unsaved.insert(id, note);
-        Ok(true)
-    }
+/// Returns `false` if the notice is about no attempt that has a place.
+pub(super) fn apply_notice(tracker: &Tracker<Task>, notice: &Notice) -> Result<bool, Unavailable> {
+    let Some(name) = id::queue_of(&notice.id) else { return Ok(false) };
+    let id: Arc<str> = notice.id.as_str().into();
+    let mut index = tracker.index.lock();
+    // The index may not know yet that the task has ended.
+    tracker.update_in(&mut index, &id);
+    let queue = index.queue(&tracker.shard, name)?;
+    let Some(attempt) = queue.stopping.apply(&id, notice, tracker.shard.now_ms()) else { return Ok(false) };
+    queue.changed().notify_one();
+    let note = queue.note_of(name, attempt);
+    index.unsaved.insert(id, note);
+    Ok(true)
 }
 
 impl Interruption {

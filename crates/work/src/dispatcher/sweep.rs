@@ -3,7 +3,12 @@
 //! A sweep reads a list of tasks in steps, and sends each a command with its bound. It stores no position:
 //! a task that is done has left the list, so the next owner begins again with those that are left.
 
-use super::{Dispatcher, Refused, Reply, Request};
+use super::{
+    Dispatcher, Refused, Reply, Request,
+    commands::Commands,
+    retry::{Retries, discard_outdated_letters},
+    tracker::Tracker,
+};
 use crate::{
     queues::sweep::{Command, Kind, Sweeps, UNFINISHED},
     tasks::{
@@ -14,7 +19,9 @@ use crate::{
 };
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use quorate_entity::Place;
-use quorate_runtime::cluster::{AskError, AskOptions, ChangesOf, Cluster, Idempotency, Receipt, Unavailable};
+use quorate_runtime::cluster::{
+    AskError, AskOptions, ChangesOf, Cluster, Idempotency, OwnedShard, Receipt, Unavailable,
+};
 use serde::{Deserialize, Serialize};
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
@@ -48,18 +55,39 @@ pub async fn begin_sweep(cluster: &Cluster, request: BeginSweep, timeout: Durati
     }
 }
 
-impl Dispatcher {
-    pub(super) async fn begin_sweep(&self, request: BeginSweep) -> Result<Begun, Refused> {
+pub(super) struct Sweeper {
+    shard: OwnedShard,
+    commands: Arc<Commands<Task>>,
+    tracker: Arc<Tracker<Task>>,
+    retries: Arc<Retries>,
+}
+
+impl Sweeper {
+    pub fn start(commands: &Arc<Commands<Task>>, tracker: &Arc<Tracker<Task>>, retries: &Arc<Retries>) -> Arc<Self> {
+        let shard = &tracker.shard;
+        let sweeper = Arc::new(Self {
+            shard: shard.clone(),
+            commands: commands.clone(),
+            tracker: tracker.clone(),
+            retries: retries.clone(),
+        });
+        shard.spawn(tracker.clone().follow_queues(shard.follow::<Sweeps>()));
+        shard.spawn(sweeper.clone().run(shard.follow::<Sweeps>()));
+        sweeper
+    }
+
+    /// `bound` is a new sequence number.
+    pub async fn begin(&self, request: BeginSweep, bound: u64) -> Result<Begun, Refused> {
         let BeginSweep { queue, kind, idempotency } = request;
-        let begin = Command::Begin { kind, bound: self.sequences(1) };
+        let begin = Command::Begin { kind, bound };
         let options = AskOptions { idempotency, ..AskOptions::default() };
-        let answer = self.cluster()?.entity::<Sweeps>(queue.as_str()).ask_with(begin, options).await?;
+        let answer = self.commands.cluster()?.entity::<Sweeps>(queue.as_str()).ask_with(begin, options).await?;
         // No purged task is leased after the answer.
-        self.index.lock().configure(&self.shard, &queue)?;
+        self.tracker.index.lock().configure(&self.shard, &queue)?;
         Ok(Begun { at_ms: answer.reply, replayed: answer.replayed, receipt: answer.receipt })
     }
 
-    pub(super) async fn run_sweeps(self: Arc<Self>, mut changes: ChangesOf) {
+    async fn run(self: Arc<Self>, mut changes: ChangesOf) {
         let (mut names, mut running) = (HashSet::<(Kind, String)>::new(), FuturesUnordered::new());
         loop {
             for kind in Kind::ALL {
@@ -89,8 +117,8 @@ impl Dispatcher {
         (kind, queue)
     }
 
-    async fn sweep(self: &Arc<Self>, kind: Kind, queue: &str) -> Result<(), Refused> {
-        let cluster = self.cluster()?;
+    async fn sweep(&self, kind: Kind, queue: &str) -> Result<(), Refused> {
+        let cluster = self.commands.cluster()?;
         let bound = self.shard.look::<Sweeps, _>(queue, |bounds| bounds.get(&kind).copied())?;
         let Some(bound) = bound.flatten() else { return Ok(()) };
         // Scheduled tasks become queued, so they come first.
@@ -112,7 +140,7 @@ impl Dispatcher {
             }
         }
         if kind == Kind::RetryFailed {
-            self.discard_outdated_letters(|id| queue_of(id) == Some(queue)).await?;
+            discard_outdated_letters(&self.shard, |id| queue_of(id) == Some(queue)).await?;
         }
         cluster.entity::<Sweeps>(queue).ask(Command::Finish { kind, bound }).await?;
         Ok(())
@@ -125,14 +153,14 @@ impl Dispatcher {
             || self.shard.look::<Task, _>(&queued.id, |task| task.is_purged_by(bound)) != Ok(Some(false))
     }
 
-    async fn sweep_task(self: &Arc<Self>, cluster: &Cluster, kind: Kind, bound: u64, id: &str) -> Result<(), Refused> {
+    async fn sweep_task(&self, cluster: &Cluster, kind: Kind, bound: u64, id: &str) -> Result<(), Refused> {
         let command = match kind {
             Kind::Purge => tasks::Command::Purge { bound },
             Kind::RetryFailed => tasks::Command::RetryBefore { bound },
         };
-        let swept = match self.ask(cluster, id, command, AskOptions::default()).await {
+        let swept = match self.commands.ask(cluster, id, command, AskOptions::default()).await {
             // It has a unique key.
-            Err(AskError::Rejected(Rejection::NotReady)) => self.clone().retry(id.to_owned()).await.map(drop),
+            Err(AskError::Rejected(Rejection::NotReady)) => self.retries.clone().retry(id.to_owned()).await.map(drop),
             Ok(_) | Err(AskError::Rejected(_)) => Ok(()),
             Err(error) => Err(Refused::from(error)),
         };

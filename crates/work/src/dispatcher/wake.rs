@@ -1,6 +1,6 @@
 //! Wakes tasks whose time has come.
 
-use super::{Dispatcher, Reply, Request, index, leasable::Leasable};
+use super::{Dispatcher, Reply, Request, commands::Commands, index, leasable::Leasable, tracker::Tracker};
 use crate::tasks::{self, rows::DUE};
 use futures::future::join_all;
 use quorate_runtime::cluster::{AskOptions, Cluster, OwnedShard, Unavailable};
@@ -25,9 +25,22 @@ pub async fn settle_tasks(cluster: &Cluster, timeout: Duration) -> Result<Option
     Ok(times_ms.into_iter().min())
 }
 
-impl<E: Leasable> Dispatcher<E> {
+pub struct Waker<E> {
+    shard: OwnedShard,
+    commands: Arc<Commands<E>>,
+    tracker: Arc<Tracker<E>>,
+}
+
+impl<E: Leasable> Waker<E> {
+    pub fn start(commands: &Arc<Commands<E>>, tracker: &Arc<Tracker<E>>) -> Arc<Self> {
+        let waker =
+            Arc::new(Self { shard: tracker.shard.clone(), commands: commands.clone(), tracker: tracker.clone() });
+        waker.shard.spawn(waker.clone().wake_due());
+        waker
+    }
+
     /// One shard's part of [`settle_tasks`].
-    pub(super) async fn settle(&self) -> Result<Option<u64>, Unavailable> {
+    pub async fn settle(&self) -> Result<Option<u64>, Unavailable> {
         let (now_ms, mut after) = (self.shard.now_ms(), None);
         loop {
             let mut found = self.shard.places::<E>((DUE, ""), after.as_ref(), WAKE_STEP)?;
@@ -52,11 +65,11 @@ impl<E: Leasable> Dispatcher<E> {
     }
 
     /// Wakes tasks when their time has come: the end of a delay, a lease, a deadline or a retention.
-    pub(super) async fn wake_due(self: Arc<Self>) {
+    async fn wake_due(self: Arc<Self>) {
         loop {
             self.shard.until_not_held().await;
             let now_ms = self.shard.now_ms();
-            let due = self.index.lock().due(&self.shard, now_ms, WAKE_STEP);
+            let due = self.tracker.index.lock().due(&self.shard, now_ms, WAKE_STEP);
             match due {
                 Ok(index::Due::Now(ids)) => {
                     if !self.wake(&ids).await {
@@ -66,10 +79,10 @@ impl<E: Leasable> Dispatcher<E> {
                 Ok(index::Due::At(Some(at_ms))) => {
                     tokio::select! {
                         () = self.shard.sleep_until(at_ms) => {}
-                        () = self.due_changed.notified() => {}
+                        () = self.tracker.due_changed.notified() => {}
                     }
                 }
-                Ok(index::Due::At(None)) => self.due_changed.notified().await,
+                Ok(index::Due::At(None)) => self.tracker.due_changed.notified().await,
                 Err(error) => {
                     tracing::error!(%error, "the dispatcher cannot read the tasks that are due");
                     tokio::time::sleep(WAKE_PAUSE).await;
@@ -79,13 +92,14 @@ impl<E: Leasable> Dispatcher<E> {
     }
 
     /// Returns `false` if some tasks must be woken again.
-    pub(super) async fn wake(&self, ids: &[Arc<str>]) -> bool {
-        let Ok(cluster) = self.cluster() else { return false };
+    pub async fn wake(&self, ids: &[Arc<str>]) -> bool {
+        let Ok(cluster) = self.commands.cluster() else { return false };
         let asks = ids.iter().zip(E::wake_commands(&self.shard, ids));
-        let asks: Vec<_> = asks.map(|(id, command)| self.ask(&cluster, id, command, AskOptions::default())).collect();
+        let asks: Vec<_> =
+            asks.map(|(id, command)| self.commands.ask(&cluster, id, command, AskOptions::default())).collect();
         let all = join_all(asks).await.iter().all(Result::is_ok);
         // A task that was not woken is due again.
-        ids.iter().for_each(|id| self.update(id));
+        ids.iter().for_each(|id| self.tracker.update(id));
         all
     }
 }

@@ -42,7 +42,7 @@ impl Runs {
         &self,
         commits: Vec<(String, Commit)>,
     ) -> Result<Vec<Result<Committed, Refusal>>, Unavailable> {
-        let cluster = self.dispatcher.cluster()?;
+        let cluster = self.commands.cluster()?;
         let (mut runs, mut commands) = (Vec::with_capacity(commits.len()), Vec::with_capacity(commits.len()));
         for (id, mut commit) in commits {
             if self.carries(&id, &commit)? {
@@ -51,15 +51,15 @@ impl Runs {
             }
             // Afterwards, the run may have its next lease.
             if self.is_returned(&id, &commit)? {
-                self.dispatcher.index.lock().refund(self.shard(), &id);
-                self.dispatcher.notes_changed.notify_one();
+                self.tracker.index.lock().refund(&self.shard, &id);
+                self.tracker.notes_changed.notify_one();
             }
             runs.push((id, commit.seen, commit.number.is_some()));
             commands.push(Command::Commit(Box::new(commit)));
         }
         let mut asks = Vec::with_capacity(runs.len());
         for ((id, ..), command) in runs.iter().zip(commands) {
-            asks.push(self.dispatcher.ask(&cluster, id, command, AskOptions::default()));
+            asks.push(self.commands.ask(&cluster, id, command, AskOptions::default()));
         }
         let replies = join_all(asks).await;
         let (mut answers, mut room) = (Vec::with_capacity(runs.len()), ANSWER_BYTES_MAX);
@@ -93,7 +93,7 @@ impl Runs {
         }
         let is_unused =
             |state: &State| state.running().is_some_and(|held| held.lease.token == commit.token && held.commits == 0);
-        Ok(self.shard().look::<Run, _>(id, is_unused)?.unwrap_or(false))
+        Ok(self.shard.look::<Run, _>(id, is_unused)?.unwrap_or(false))
     }
 
     /// True if the commit may pass unread signals on to a new journal.
@@ -103,7 +103,7 @@ impl Runs {
             Then::Restart(_) => true,
             // The events of its ops would share the decision with the copies.
             Then::Succeed(_) | Then::Fail(_) | Then::Cancelled if commit.ops.is_empty() => {
-                self.shard().look::<Run, _>(id, has_successor)?.unwrap_or(false)
+                self.shard.look::<Run, _>(id, has_successor)?.unwrap_or(false)
             }
             _ => false,
         })
@@ -111,8 +111,8 @@ impl Runs {
 
     async fn unread_signals(&self, id: &str, seen: u64) -> Result<Op, Unavailable> {
         let wanted = |state: &State| Some(state.workflow.as_ref()?.signals_to_carry(seen));
-        let sequences = self.shard().look::<Run, _>(id, wanted)?.flatten().unwrap_or_default();
-        let mut values = self.values(id, sequences.clone()).await?.unwrap_or_default();
+        let sequences = self.shard.look::<Run, _>(id, wanted)?.flatten().unwrap_or_default();
+        let mut values = self.history.values(id, sequences.clone()).await?.unwrap_or_default();
         Ok(Op::Carry(sequences.into_iter().filter_map(|at| Some((at, values.remove(&at)?))).collect()))
     }
 
@@ -129,11 +129,11 @@ impl Runs {
         let look = |state: &State| -> Option<Vec<Entry>> {
             Some(state.workflow.as_ref()?.news(seen).filter(|entry| entry.resolved <= resolved).cloned().collect())
         };
-        let mut news = self.shard().look::<Run, _>(id, look)?.flatten().unwrap_or_default();
+        let mut news = self.shard.look::<Run, _>(id, look)?.flatten().unwrap_or_default();
         news.sort_unstable_by_key(|entry| entry.resolved);
         let sent = fitting(&news, room);
         // Without its events, the run is gone, and the next commit says so.
-        let Some(views) = self.entries(id, sent).await? else { return Ok(answer) };
+        let Some(views) = self.history.entries(id, sent).await? else { return Ok(answer) };
         let has_more = sent.len() < news.len();
         let seen = if has_more { sent.last().map_or(seen, |entry| entry.resolved) } else { resolved };
         let news = views.iter().map(render).collect::<Result<_, _>>()?;

@@ -1,26 +1,20 @@
 //! The numbers of a shard's runs by kind and status, and their metrics.
 
-use crate::runs::{
-    Run,
-    rows::{KIND_STATUS, parse_kind_status, with_status},
-    state::Status,
+use crate::{
+    dispatcher::gauges::Reported,
+    runs::{
+        Run,
+        rows::{KIND_STATUS, parse_kind_status, with_status},
+        state::Status,
+    },
 };
-use metrics::{Gauge, gauge};
+use metrics::gauge;
 use quorate_runtime::cluster::{ChangesOf, OwnedShard, Unavailable};
 use std::{collections::HashMap, time::Duration};
 
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 /// Maximum number of kinds that are counted per shard: the first by name, actors before workflows.
 const KINDS_MAX: usize = 1000;
-
-/// A gauge that is 0 once this is dropped: no run is left, or the next owner reports them.
-struct Reported(Gauge);
-
-impl Drop for Reported {
-    fn drop(&mut self) {
-        self.0.set(0.0);
-    }
-}
 
 pub fn read(shard: &OwnedShard) -> Result<Vec<(String, u64)>, Unavailable> {
     shard.counts::<Run>((KIND_STATUS, ""), None, KINDS_MAX * Status::ALL.len())

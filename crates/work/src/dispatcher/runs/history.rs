@@ -1,6 +1,6 @@
 //! Reads the values of entries and messages from the events of a run.
 
-use super::{Runs, lease::MESSAGE_OVERHEAD_BYTES, render, timers::Fired};
+use super::{lease::MESSAGE_OVERHEAD_BYTES, render, timers::Fired};
 use crate::{
     json::JsonText,
     runs::{
@@ -12,7 +12,7 @@ use crate::{
         view::leased::{EntryView, MessageView},
     },
 };
-use quorate_runtime::cluster::{Consistency, Recorded, Unavailable};
+use quorate_runtime::cluster::{Consistency, EntityRef, NodeHandle, Recorded, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{collections::HashMap, sync::Arc};
 
@@ -51,14 +51,16 @@ pub(super) fn fitting<'a>(entries: &'a [Entry], room: &mut usize) -> &'a [Entry]
     &entries[..count]
 }
 
-impl Runs {
-    pub(super) async fn journal(
-        &self,
-        id: &str,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<JournalPage, Unavailable> {
-        let state = self.dispatcher.cluster()?.entity::<Run>(id).state(Consistency::Linearizable).await?.state;
+/// Reads runs and their events through this node.
+pub(super) struct History(pub NodeHandle);
+
+impl History {
+    pub fn run(&self, id: &str) -> Result<EntityRef<Run>, Unavailable> {
+        Ok(self.0.cluster().ok_or(Unavailable::ShuttingDown)?.entity(id))
+    }
+
+    pub async fn journal(&self, id: &str, after: Option<&str>, limit: usize) -> Result<JournalPage, Unavailable> {
+        let state = self.run(id)?.state(Consistency::Linearizable).await?.state;
         let Some(workflow) = &state.workflow else { return Ok(JournalPage::NoWorkflow) };
         let first = match after.map(|name| workflow.index_of(name)) {
             None => 0,
@@ -86,7 +88,7 @@ impl Runs {
     }
 
     /// The entries with their values. `None` if the events are gone.
-    pub(super) async fn entries(&self, id: &str, entries: &[Entry]) -> Result<Option<Vec<EntryView>>, Unavailable> {
+    pub async fn entries(&self, id: &str, entries: &[Entry]) -> Result<Option<Vec<EntryView>>, Unavailable> {
         let sequences = entries.iter().filter_map(|entry| Some(entry.stored?.sequence)).collect();
         let Some(values) = self.values(id, sequences).await? else { return Ok(None) };
         let view = |entry: &Entry| match entry.stored {
@@ -97,7 +99,7 @@ impl Runs {
     }
 
     /// The values of these events, and of some between them. `None` if the events are gone.
-    pub(super) async fn values(
+    pub async fn values(
         &self,
         id: &str,
         mut sequences: Vec<u64>,
@@ -121,7 +123,7 @@ impl Runs {
 
     /// The first waiting messages that fit into `room`, and at least one, unless the events are gone. They end before
     /// the message of a timer, because one of them may remove that timer.
-    pub(super) async fn inbox(&self, id: &str, actor: &Actor, room: &mut usize) -> Result<Inbox, Unavailable> {
+    pub async fn inbox(&self, id: &str, actor: &Actor, room: &mut usize) -> Result<Inbox, Unavailable> {
         let mut inbox = Inbox::default();
         let Some(mark) = actor.marks.front() else { return Ok(inbox) };
         let (last, mut from) = (actor.received.min(actor.done + TURN_MESSAGES_MAX as u64), mark.sequence);
@@ -154,8 +156,8 @@ impl Runs {
     }
 
     /// Up to `limit` events from number `first` on. This replica has applied the state that points to them.
-    pub(super) async fn events(&self, id: &str, first: u64, limit: usize) -> Result<Vec<Recorded<Event>>, Unavailable> {
-        let run = self.dispatcher.cluster()?.entity::<Run>(id);
+    pub async fn events(&self, id: &str, first: u64, limit: usize) -> Result<Vec<Recorded<Event>>, Unavailable> {
+        let run = self.run(id)?;
         Box::pin(run.history(first - 1, limit, Consistency::Local)).await
     }
 }

@@ -3,9 +3,9 @@
 //! No answer is stored for an idempotency key, which would cost a log entry. A lease names its request instead, so a
 //! repeated request finds the leases that no worker has used yet.
 
-use super::{Runs, render};
+use super::{Runs, render, timers};
 use crate::{
-    dispatcher::{LeaseRequest, Refused, keyed_lease::Once, leasable::Leasable, open_queue::Seen, running::SeenLease},
+    dispatcher::{LeaseRequest, Refused, leasable::Leasable, lease::Try, open_queue::Seen, running::SeenLease},
     json::JsonText,
     queues::Settings,
     runs::{
@@ -107,7 +107,7 @@ impl Runs {
         let began = Instant::now();
         let mut rest = request.clone();
         loop {
-            let (leases, _) = self.dispatcher.wait_for_leases(&rest, |_| self.try_lease(request)).await?;
+            let (leases, _) = self.leases.wait_for_leases(&rest, |_| self.try_lease(request)).await?;
             let (leased, has_dropped) = self.hand_out(leases).await?;
             if !leased.is_empty() || !has_dropped {
                 return Ok(leased);
@@ -123,7 +123,7 @@ impl Runs {
         for (id, lease) in leases {
             // It may have been cancelled or deleted since.
             let is_held = |state: &&State| state.running().is_some_and(|held| held.lease.token == lease.token);
-            let state = self.shard().look::<Run, _>(&id, |state| Some(state).filter(is_held).cloned())?.flatten();
+            let state = self.shard.look::<Run, _>(&id, |state| Some(state).filter(is_held).cloned())?.flatten();
             runs.extend(state.map(|state| (id, lease, state)));
         }
         let reserved: usize = runs.iter().map(|(.., state)| fixed_bytes(state) + share_bytes(state)).sum();
@@ -141,43 +141,38 @@ impl Runs {
         Ok((leased, has_dropped))
     }
 
-    async fn try_lease(&self, request: &LeaseRequest) -> Result<Once<(Arc<str>, Lease)>, Refused> {
+    async fn try_lease(&self, request: &LeaseRequest) -> Result<Try<(Arc<str>, Lease)>, Refused> {
         match self.unused_leases(request)? {
-            leases if leases.is_empty() => Ok(Once::First(self.dispatcher.try_lease(request).await?)),
-            leases => Ok(Once::Replayed(leases)),
+            leases if leases.is_empty() => Ok(self.leases.try_lease(request).await?),
+            leases => Ok(Try::Replayed(leases)),
         }
     }
 
     /// The leases of an earlier try of this request, whose answer was lost.
     fn unused_leases(&self, request: &LeaseRequest) -> Result<Vec<(Arc<str>, Lease)>, Unavailable> {
         let Some(number) = request.idempotency.as_ref().map(token::request) else { return Ok(Vec::new()) };
-        let ids = self.dispatcher.index.lock().queue(self.shard(), &request.queue)?.running.of_request(number);
-        let (now_ms, mut leases) = (self.shard().now_ms(), Vec::new());
-        for id in ids {
-            let unused = |state: &State| {
-                let held = state.running().filter(|held| held.request == Some(number) && held.commits == 0)?;
-                (now_ms < held.lease.until_ms).then(|| held.lease.clone())
-            };
-            leases.extend(self.shard().look::<Run, _>(&id, unused)?.flatten().map(|lease| (id, lease)));
-        }
-        Ok(leases)
+        let now_ms = self.shard.now_ms();
+        self.tracker.leased_for(&request.queue, number, |id, state: &State| {
+            let held = state.running().filter(|held| held.request == Some(number) && held.commits == 0)?;
+            (now_ms < held.lease.until_ms).then(|| (id.clone(), held.lease.clone()))
+        })
     }
 
     /// Uses up to `room` for the journal or the messages.
     async fn for_worker(&self, id: &str, state: &State, lease: &Lease, room: &mut usize) -> Result<Found, Unavailable> {
-        let mut run = leased::LeasedRun::of(id, state, lease, self.shard().now_ms());
+        let mut run = leased::LeasedRun::of(id, state, lease, self.shard.now_ms());
         if let Some(workflow) = &state.workflow {
             let fitting = super::history::fitting(&workflow.entries, room);
-            let Some(journal) = self.entries(id, fitting).await? else { return Ok(Found::Deleted) };
+            let Some(journal) = self.history.entries(id, fitting).await? else { return Ok(Found::Deleted) };
             (run.has_more, run.journal) = (Some(fitting.len() < workflow.entries.len()), Some(journal));
         }
         if let Some(actor) = &state.actor {
-            let inbox = self.inbox(id, actor, room).await?;
+            let inbox = self.history.inbox(id, actor, room).await?;
             if inbox.messages.is_empty() {
                 return Ok(Found::Deleted);
             }
             if let Some(fired) = &inbox.fired
-                && Box::pin(self.drop_if_withdrawn(id, actor, lease, fired)).await?
+                && Box::pin(timers::drop_if_withdrawn(&self.commands, &self.history, id, actor, lease, fired)).await?
             {
                 return Ok(Found::DroppedMessage);
             }

@@ -1,5 +1,5 @@
-//! The service of workflows and actors at the owner of each shard: a [`Dispatcher`] for runs, and the reads that need
-//! their history.
+//! The service of workflows and actors at the owner of each shard: it leases and wakes runs like tasks, and answers the
+//! reads that need their history.
 //!
 //! The owner renders its answers as JSON, so that the node of the client only passes them on. A run that waits is in no
 //! structure in memory, except that the next few thousand due times are.
@@ -20,11 +20,15 @@ pub use lease::LeasedRun;
 pub use watch::Ending;
 pub use workers::list_workers;
 
-use super::{Dispatcher, LeaseRequest, Refused, workers::Worker};
+use super::{
+    LeaseRequest, Refused, announce::Announcer, commands::Commands, lease::Leases, notes::Notes, tracker::Tracker,
+    wake::Waker, workers::Worker,
+};
 use crate::{
     json::JsonText,
     runs::{Run, commit::Commit, mailbox::Replied},
 };
+use history::History;
 use quorate_runtime::cluster::{Cluster, NodeHandle, OwnedShard, OwnerService, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
@@ -34,7 +38,13 @@ use watch::Watches;
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(10);
 
 pub struct Runs {
-    dispatcher: Arc<Dispatcher<Run>>,
+    shard: OwnedShard,
+    commands: Arc<Commands<Run>>,
+    tracker: Arc<Tracker<Run>>,
+    announcer: Announcer,
+    waker: Arc<Waker<Run>>,
+    leases: Leases<Run>,
+    history: History,
     watches: Arc<Watches>,
 }
 
@@ -96,17 +106,19 @@ impl OwnerService for Runs {
         Ok(match request {
             Request::Lease(request) => Reply::Leased(Box::pin(self.lease(&request)).await?),
             Request::Commit(commits) => Reply::Committed(Box::pin(self.commit(commits)).await?),
-            Request::Journal { id, after, limit } => Reply::Journal(self.journal(&id, after.as_deref(), limit).await?),
-            Request::AwaitEnd { id, wait_ms } => Reply::Ended(self.await_end(&id, wait_ms).await?),
-            Request::AwaitReply { id, number, wait_ms } => {
-                Reply::Replied(self.await_reply(&id, number, wait_ms).await?)
+            Request::Journal { id, after, limit } => {
+                Reply::Journal(self.history.journal(&id, after.as_deref(), limit).await?)
             }
-            Request::Counts => Reply::Counts(counts::read(self.shard())?),
-            Request::Settle => Reply::Settled(self.dispatcher.settle().await?),
-            Request::EndWaits(kind) => self.dispatcher.end_waits(&kind).map(|()| Reply::WaitsEnded)?,
-            Request::Workers { kind, limit } => Reply::Workers(self.workers(kind, limit)?),
+            Request::AwaitEnd { id, wait_ms } => Reply::Ended(self.watches.await_end(&id, wait_ms).await?),
+            Request::AwaitReply { id, number, wait_ms } => {
+                Reply::Replied(self.watches.await_reply(&self.history, &id, number, wait_ms).await?)
+            }
+            Request::Counts => Reply::Counts(counts::read(&self.shard)?),
+            Request::Settle => Reply::Settled(self.waker.settle().await?),
+            Request::EndWaits(kind) => self.tracker.end_waits(&kind).map(|()| Reply::WaitsEnded)?,
+            Request::Workers { kind, limit } => Reply::Workers(workers::read(&self.tracker, kind, limit)?),
             Request::Announce(id) => {
-                self.dispatcher.announce(&id);
+                self.announcer.announce(&id);
                 Reply::Announced
             }
         })
@@ -115,14 +127,13 @@ impl OwnerService for Runs {
 
 impl Runs {
     pub fn open(shard: OwnedShard, node: NodeHandle) -> Arc<Self> {
-        let watches = Arc::new(Watches::default());
-        shard.spawn(watches.clone().follow(shard.follow::<Run>()));
+        let watches = Watches::start(&shard);
         shard.spawn(counts::measure(shard.clone(), shard.follow::<Run>()));
-        Arc::new(Self { dispatcher: Dispatcher::start(shard, node), watches })
-    }
-
-    fn shard(&self) -> &OwnedShard {
-        &self.dispatcher.shard
+        let commands = Commands::new(&shard, &node);
+        let (tracker, announcer) = Tracker::start(&shard);
+        let waker = Waker::start(&commands, &tracker);
+        let leases = Leases::new(&commands, &tracker, &waker, &Notes::start(node.clone(), &tracker));
+        Arc::new(Self { shard, commands, tracker, announcer, waker, leases, history: History(node), watches })
     }
 }
 

@@ -1,12 +1,12 @@
 //! Waits at the owner for the end of a workflow, or for a reply. No state is copied meanwhile.
 
-use super::{Runs, render};
+use super::{history::History, render};
 use crate::{
     json::JsonText,
     runs::{Run, mailbox::Replied, state::State, view::WorkflowView},
 };
 use parking_lot::Mutex;
-use quorate_runtime::cluster::{Changed, ChangesOf, Consistency, Unavailable};
+use quorate_runtime::cluster::{Changed, ChangesOf, Consistency, OwnedShard, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::Instant};
@@ -21,8 +21,10 @@ pub enum Ending {
 }
 
 /// The runs that requests wait for. A change drops the sender, which wakes them.
-#[derive(Default)]
-pub struct Watches(Mutex<HashMap<Arc<str>, watch::Sender<()>>>);
+pub(super) struct Watches {
+    shard: OwnedShard,
+    watched: Mutex<HashMap<Arc<str>, watch::Sender<()>>>,
+}
 
 /// Removes the sender that only this request needed.
 struct Watch<'a> {
@@ -32,14 +34,59 @@ struct Watch<'a> {
 }
 
 impl Watches {
-    pub async fn follow(self: Arc<Self>, mut changes: ChangesOf) {
+    pub fn start(shard: &OwnedShard) -> Arc<Self> {
+        let watches = Arc::new(Self { shard: shard.clone(), watched: Mutex::default() });
+        shard.spawn(watches.clone().follow(shard.follow::<Run>()));
+        watches
+    }
+
+    pub async fn await_end(&self, id: &str, wait_ms: u64) -> Result<Ending, Unavailable> {
+        let ended = |state: &State| state.status().has_ended().then(|| state.summary(true));
+        let look = || match self.shard.look_with_version::<Run, _>(id, ended)? {
+            None => Ok(Some(Ending::Gone)),
+            Some((_, None)) => Ok(None),
+            Some((version, Some(state))) => {
+                Ok(Some(Ending::Ended(version, render(&WorkflowView::of(id, &state, version))?)))
+            }
+        };
+        Ok(self.shard.idle(self.until(id, wait_ms, look)).await?.unwrap_or(Ending::NotYet))
+    }
+
+    pub async fn await_reply(
+        &self,
+        history: &History,
+        id: &str,
+        number: u64,
+        wait_ms: u64,
+    ) -> Result<Replied, Unavailable> {
+        let replied = |state: &State, now_ms| {
+            let questions = state.workflow.as_ref().and_then(|workflow| workflow.questions.as_ref());
+            let of_actor = state.actor.as_ref().map(|actor| actor.replied(number, now_ms));
+            of_actor.or(questions.map(|questions| questions.replied(number))).unwrap_or(Replied::Unknown)
+        };
+        let look = || {
+            let now_ms = self.shard.now_ms();
+            let found = self.shard.look::<Run, _>(id, |state| replied(state, now_ms))?;
+            Ok(Some(found.unwrap_or(Replied::Unknown)).filter(|found| *found != Replied::NotYet))
+        };
+        match self.shard.idle(self.until(id, wait_ms, look)).await?.unwrap_or(Replied::NotYet) {
+            // An owner that was just replaced may not know the message.
+            Replied::Unknown => {
+                let found = history.run(id)?.state(Consistency::Linearizable).await?;
+                Ok(replied(&found.state, self.shard.now_ms()))
+            }
+            known => Ok(known),
+        }
+    }
+
+    async fn follow(self: Arc<Self>, mut changes: ChangesOf) {
         loop {
             match changes.next().await {
                 Changed::Entities(ids) => {
-                    let mut watched = self.0.lock();
+                    let mut watched = self.watched.lock();
                     ids.iter().for_each(|id| _ = watched.remove(id));
                 }
-                Changed::TooMany => self.0.lock().clear(),
+                Changed::TooMany => self.watched.lock().clear(),
             }
         }
     }
@@ -54,7 +101,7 @@ impl Watches {
         let deadline = Instant::now() + Duration::from_millis(wait_ms);
         loop {
             // Watch before the look, so that no change between the two is missed.
-            let changed = self.0.lock().entry(id.into()).or_insert_with(|| watch::Sender::new(())).subscribe();
+            let changed = self.watched.lock().entry(id.into()).or_insert_with(|| watch::Sender::new(())).subscribe();
             let mut watch = Watch { watches: self, id, changed: Some(changed) };
             if let Some(found) = look()? {
                 return Ok(Some(found));
@@ -71,44 +118,9 @@ impl Watches {
 impl Drop for Watch<'_> {
     fn drop(&mut self) {
         self.changed = None;
-        let mut watched = self.watches.0.lock();
+        let mut watched = self.watches.watched.lock();
         if watched.get(self.id).is_some_and(watch::Sender::is_closed) {
             watched.remove(self.id);
-        }
-    }
-}
-
-impl Runs {
-    pub(super) async fn await_end(&self, id: &str, wait_ms: u64) -> Result<Ending, Unavailable> {
-        let ended = |state: &State| state.status().has_ended().then(|| state.summary(true));
-        let look = || match self.shard().look_with_version::<Run, _>(id, ended)? {
-            None => Ok(Some(Ending::Gone)),
-            Some((_, None)) => Ok(None),
-            Some((version, Some(state))) => {
-                Ok(Some(Ending::Ended(version, render(&WorkflowView::of(id, &state, version))?)))
-            }
-        };
-        Ok(self.shard().idle(self.watches.until(id, wait_ms, look)).await?.unwrap_or(Ending::NotYet))
-    }
-
-    pub(super) async fn await_reply(&self, id: &str, number: u64, wait_ms: u64) -> Result<Replied, Unavailable> {
-        let replied = |state: &State, now_ms| {
-            let questions = state.workflow.as_ref().and_then(|workflow| workflow.questions.as_ref());
-            let of_actor = state.actor.as_ref().map(|actor| actor.replied(number, now_ms));
-            of_actor.or(questions.map(|questions| questions.replied(number))).unwrap_or(Replied::Unknown)
-        };
-        let look = || {
-            let now_ms = self.shard().now_ms();
-            let found = self.shard().look::<Run, _>(id, |state| replied(state, now_ms))?;
-            Ok(Some(found.unwrap_or(Replied::Unknown)).filter(|found| *found != Replied::NotYet))
-        };
-        match self.shard().idle(self.watches.until(id, wait_ms, look)).await?.unwrap_or(Replied::NotYet) {
-            // An owner that was just replaced may not know the message.
-            Replied::Unknown => {
-                let found = self.dispatcher.cluster()?.entity::<Run>(id).state(Consistency::Linearizable).await?;
-                Ok(replied(&found.state, self.shard().now_ms()))
-            }
-            known => Ok(known),
         }
     }
 }

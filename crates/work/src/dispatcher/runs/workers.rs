@@ -2,8 +2,8 @@
 
 use super::{Reply, Request, Runs, ask_owner, counts};
 use crate::{
-    dispatcher::{Refused, workers::Worker},
-    runs::{rows::parse_kind_status, state::Status},
+    dispatcher::{Refused, tracker::Tracker, workers::Worker},
+    runs::{Run, rows::parse_kind_status, state::Status},
 };
 use quorate_runtime::cluster::{Cluster, Unavailable};
 use std::{collections::BTreeSet, time::Duration};
@@ -31,34 +31,34 @@ pub async fn list_workers(
     Ok(workers)
 }
 
-impl Runs {
-    pub(super) fn workers(&self, kind: Option<String>, limit: usize) -> Result<Vec<(String, Worker)>, Unavailable> {
-        let kinds = match kind {
-            Some(kind) => BTreeSet::from([kind]),
-            None => self.served_kinds()?,
-        };
-        let mut workers = Vec::new();
-        for kind in kinds {
-            if workers.len() >= limit {
-                break;
-            }
-            let mut index = self.dispatcher.index.lock();
-            let open = index.queue(self.shard(), &kind)?;
-            let present = open.workers.present(&open.running.by_worker, self.shard().now_ms());
-            workers.extend(present.into_iter().map(|worker| (kind.clone(), worker)));
+/// One shard's part of [`list_workers`].
+pub(super) fn read(
+    tracker: &Tracker<Run>,
+    kind: Option<String>,
+    limit: usize,
+) -> Result<Vec<(String, Worker)>, Unavailable> {
+    let kinds = match kind {
+        Some(kind) => BTreeSet::from([kind]),
+        None => served_kinds(tracker)?,
+    };
+    let mut workers = Vec::new();
+    for kind in kinds {
+        if workers.len() >= limit {
+            break;
         }
-        Ok(workers)
+        workers.extend(tracker.workers(&kind)?.into_iter().map(|worker| (kind.clone(), worker)));
     }
+    Ok(workers)
+}
 
-    /// A busy worker asks for nothing, so the kinds of leased runs count, too.
-    fn served_kinds(&self) -> Result<BTreeSet<String>, Unavailable> {
-        let mut kinds = BTreeSet::new();
-        for (value, _) in counts::read(self.shard())? {
-            if let Some((_, kind, Status::Running)) = parse_kind_status(&value) {
-                kinds.insert(kind.to_owned());
-            }
+/// A busy worker asks for nothing, so the kinds of leased runs count, too.
+fn served_kinds(tracker: &Tracker<Run>) -> Result<BTreeSet<String>, Unavailable> {
+    let mut kinds = BTreeSet::new();
+    for (value, _) in counts::read(&tracker.shard)? {
+        if let Some((_, kind, Status::Running)) = parse_kind_status(&value) {
+            kinds.insert(kind.to_owned());
         }
-        kinds.extend(self.dispatcher.index.lock().with_workers(self.shard().now_ms()).map(str::to_owned));
-        Ok(kinds)
     }
+    kinds.extend(tracker.index.lock().with_workers(tracker.shard.now_ms()).map(str::to_owned));
+    Ok(kinds)
 }
