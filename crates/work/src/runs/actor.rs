@@ -2,45 +2,44 @@
 
 use super::{
     Json,
-    change::{Change, Outcome},
+    children::Tells,
     commit::{Op, Then},
+    events::{Events, Outcome},
     limits::{TIMER_BYTES_MAX, TIMERS_MAX},
-    mailbox::{Actor, Answer, Timer},
+    mailbox::{Answer, Timer},
     messages::{Command, Fact, Message, Rejection, Reply},
     state::Phase,
     text,
 };
 use crate::tasks::{End, parent::ChildEnd};
+use quorate_entity::{Context, Effect};
 use std::sync::Arc;
 
-impl Change<'_> {
-    fn actor(&self) -> &Actor {
-        self.state.actor.as_deref().expect("only an actor gets here")
-    }
+pub(super) struct ActorChange<'a> {
+    pub context: &'a Context<'a>,
+    pub events: &'a mut Events,
+    pub effects: &'a mut Vec<Effect>,
+}
 
+impl ActorChange<'_> {
     /// Adds a message to the inbox. The first one creates the actor.
-    pub(super) fn deliver(&mut self, kind: &str, message: Message) -> Reply {
-        if !self.state.exists() {
-            self.emit(Fact::ActorCreated { kind: kind.into(), instance: self.context.random });
+    pub fn deliver(&mut self, kind: &str, message: Message) -> Reply {
+        if !self.events.state.exists() {
+            self.events.emit(Fact::ActorCreated { kind: kind.into(), instance: self.context.random });
         }
         Reply::Received(self.receive(message, None))
     }
 
-    pub(super) fn of_actor(&mut self, command: Command) -> Outcome {
+    pub fn decide(&mut self, command: Command) -> Outcome {
         match command {
-            Command::Delete => self.emit(Fact::Cleared { has_inbox: true }),
+            Command::Delete => self.events.emit(Fact::Cleared { has_inbox: true }),
             Command::ChildEnded(ended) => _ = self.receive(notification(ended), None),
             _ => return Err(Rejection::NotFound),
         }
         Ok(Reply::Nothing)
     }
 
-    pub(super) fn actor_ops(
-        &mut self,
-        ops: Vec<Op>,
-        code_version: u32,
-        trace: Option<&Arc<str>>,
-    ) -> Result<(), Rejection> {
+    pub fn record(&mut self, ops: Vec<Op>, code_version: u32, trace: Option<&Arc<str>>) -> Result<(), Rejection> {
         for (number, op) in ops.into_iter().enumerate() {
             match op {
                 Op::Turn { through, state, answers, expires_ms } => {
@@ -48,11 +47,13 @@ impl Change<'_> {
                 }
                 Op::Child { child, notify, .. } => {
                     let seed = format!("{:x}-{number}", self.context.random);
-                    self.start_child(child, &seed, notify, trace);
+                    self.tells().start_child(child, &seed, notify, trace);
                 }
-                Op::Send { to, command, .. } => self.send(to, *command, trace),
-                Op::SetTimer { name, at_ms, message } => self.emit(Fact::TimerSet(Timer { name, at_ms, message })),
-                Op::RemoveTimer { name } => self.emit(Fact::TimerRemoved { name }),
+                Op::Send { to, command, .. } => self.tells().send(to, *command, trace),
+                Op::SetTimer { name, at_ms, message } => {
+                    self.events.emit(Fact::TimerSet(Timer { name, at_ms, message }))
+                }
+                Op::RemoveTimer { name } => self.events.emit(Fact::TimerRemoved { name }),
                 _ => {
                     return Err(Rejection::Invalid(
                         "an actor has only the ops `turn`, `timer`, `child` and `send`".into(),
@@ -60,7 +61,7 @@ impl Change<'_> {
                 }
             }
         }
-        let timers = &self.actor().timers;
+        let timers = &self.events.actor().timers;
         match timers.iter().map(|timer| timer.message.bytes()).sum::<usize>() {
             _ if timers.len() > TIMERS_MAX => Err(Rejection::Invalid(format!(
                 "the actor would have {} timers; the limit is {TIMERS_MAX}",
@@ -74,39 +75,51 @@ impl Change<'_> {
     }
 
     /// Carries out a `then` that differs from that of a workflow.
-    pub(super) fn end_turn(&mut self, then: &Then) -> Result<(), Rejection> {
+    pub fn end_turn(&mut self, then: &Then) -> Result<(), Rejection> {
         match then {
-            Then::Park => self.emit(Fact::Queued { from_ms: 0 }),
-            Then::Delete => self.emit(Fact::Cleared { has_inbox: false }),
+            Then::Park => self.events.emit(Fact::Queued { from_ms: 0 }),
+            Then::Delete => self.events.emit(Fact::Cleared { has_inbox: false }),
             _ => return Err(Rejection::Invalid("then: only a workflow can end or restart".into())),
         }
         Ok(())
     }
 
     /// Drops the first message. Its caller gets an error.
-    pub(super) fn skip_message(&mut self) {
-        let Some(actor) = self.state.actor.as_ref().filter(|actor| actor.waiting() > 0) else { return };
+    pub fn skip_message(&mut self) {
+        let Some(actor) = self.events.state.actor.as_ref().filter(|actor| actor.waiting() > 0) else { return };
         let (through, expires_at_ms) = (actor.done + 1, actor.expires_at_ms);
         let answers =
             vec![Answer { number: through, json: text("an operator has skipped the message"), is_error: true }];
-        self.emit(Fact::Turned { through, state: None, answers, expires_at_ms });
+        self.events.emit(Fact::Turned { through, state: None, answers, expires_at_ms });
     }
 
     /// Turns timers into messages, and deletes an idle actor at its expiry, in the order of their times.
-    pub(super) fn fire_timers(&mut self) {
-        while let Some(due_ms) = self.state.next_step_ms().filter(|due_ms| *due_ms <= self.context.now_ms) {
-            match self.actor().next_timer().filter(|timer| timer.at_ms == due_ms).cloned() {
+    pub fn fire_timers(&mut self) {
+        while let Some(due_ms) = self.events.state.next_step_ms().filter(|due_ms| *due_ms <= self.context.now_ms) {
+            match self.events.actor().next_timer().filter(|timer| timer.at_ms == due_ms).cloned() {
                 Some(timer) => _ = self.receive(timer.message, Some(timer.name)),
-                None if self.state.phase == Phase::Waiting => self.emit(Fact::Cleared { has_inbox: false }),
+                None if self.events.state.phase == Phase::Waiting => {
+                    self.events.emit(Fact::Cleared { has_inbox: false })
+                }
                 None => return,
             }
         }
     }
 
+    fn tells(&mut self) -> Tells<'_> {
+        Tells { context: self.context, events: self.events, effects: self.effects }
+    }
+
     /// Returns the number of the message.
     fn receive(&mut self, message: Message, timer: Option<Arc<str>>) -> u64 {
-        let number = self.actor().received + 1;
-        self.emit(Fact::Received { message, number, id: self.context.random, sequence: self.next_sequence(), timer });
+        let number = self.events.actor().received + 1;
+        self.events.emit(Fact::Received {
+            message,
+            number,
+            id: self.context.random,
+            sequence: self.events.next_sequence(),
+            timer,
+        });
         number
     }
 
@@ -117,7 +130,7 @@ impl Change<'_> {
         mut answers: Vec<Answer>,
         expires_ms: Option<u64>,
     ) -> Result<(), Rejection> {
-        let (first, last) = (self.actor().done + 1, self.actor().received);
+        let (first, last) = (self.events.actor().done + 1, self.events.actor().received);
         if !(first..=last).contains(&through) {
             let waiting = if first > last { "none".to_owned() } else { format!("{first} to {last}") };
             return Err(Rejection::Conflict(format!("through: message {through} does not wait; waiting: {waiting}")));
@@ -130,7 +143,7 @@ impl Change<'_> {
             )));
         }
         let expires_at_ms = expires_ms.map(|ms| self.context.now_ms.saturating_add(ms));
-        self.emit(Fact::Turned { through, state, answers, expires_at_ms });
+        self.events.emit(Fact::Turned { through, state, answers, expires_at_ms });
         Ok(())
     }
 }

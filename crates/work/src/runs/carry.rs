@@ -4,14 +4,20 @@
 //! arrives in between, the history stays until the next restart.
 
 use super::{
-    change::Change,
+    Json,
+    events::Events,
     journal::{Stored, Unread, Workflow},
     limits::CARRIED_BYTES_MAX,
     messages::Fact,
 };
+use std::collections::BTreeMap;
 
 /// The size that a copied signal counts in addition to its name and its data.
 const SIGNAL_OVERHEAD_BYTES: usize = 96;
+
+/// The data of unread signals by their events, if the owner has added it to a commit.
+#[derive(Default)]
+pub(super) struct Carried(pub Option<BTreeMap<u64, Json>>);
 
 impl Workflow {
     /// The events of the signals that a worker who has seen the outcomes up to `seen` has not got. There are none if
@@ -33,21 +39,20 @@ impl Workflow {
     }
 }
 
-impl Change<'_> {
+impl Carried {
     /// True if the commit has brought the data of all unread signals.
-    pub(super) fn can_carry(&self, workflow: &Workflow) -> bool {
-        let is_there =
-            |signal: &Unread| self.carried.as_ref().is_some_and(|all| all.contains_key(&signal.data.sequence));
+    pub fn is_complete(&self, workflow: &Workflow) -> bool {
+        let is_there = |signal: &Unread| self.0.as_ref().is_some_and(|all| all.contains_key(&signal.data.sequence));
         workflow.signals.iter().all(is_there)
     }
 
     /// Emits a copy of each unread signal, and makes `workflow` point to it. A snapshot must follow.
-    pub(super) fn carry(&mut self, workflow: &mut Workflow) {
-        let mut carried = self.carried.take().unwrap_or_default();
+    pub fn copy(&mut self, workflow: &mut Workflow, events: &mut Events) {
+        let mut carried = self.0.take().unwrap_or_default();
         for index in 0..workflow.signals.len() {
             if let Some(data) = carried.remove(&workflow.signals[index].data.sequence) {
-                workflow.move_signal(index, self.next_sequence());
-                self.emit(Fact::SignalCopied { data });
+                workflow.move_signal(index, events.next_sequence());
+                events.emit(Fact::SignalCopied { data });
             }
         }
     }

@@ -2,8 +2,8 @@
 
 use super::{
     Json, Run,
-    change::Change,
     commit::{ChildTask, NewChild},
+    events::Events,
     id::{self, RunType},
     journal::EntryType,
     messages::{Command, Message, Parent, Start},
@@ -13,21 +13,28 @@ use crate::tasks::{
     self, End, Spec, Task,
     parent::{ChildEnd, requested_by},
 };
-use quorate_entity::Effect;
+use quorate_entity::{Context, Effect};
 use quorate_http::identity::derived_id;
 use std::sync::Arc;
 
-impl Change<'_> {
+/// Adds tells to the effects of a decision. It changes nothing in the run.
+pub(super) struct Tells<'a> {
+    pub context: &'a Context<'a>,
+    pub events: &'a Events,
+    pub effects: &'a mut Vec<Effect>,
+}
+
+impl Tells<'_> {
     /// Returns the child's id, which follows from this run's instance and `seed`. `reports_to` names the entry or the
     /// method that gets its end.
-    pub(super) fn start_child(
+    pub fn start_child(
         &mut self,
         child: NewChild,
         seed: &str,
         reports_to: Option<Arc<str>>,
         trace: Option<&Arc<str>>,
     ) -> Arc<str> {
-        let origin = format!("{}/{:x}", self.context.id, self.state.instance);
+        let origin = format!("{}/{:x}", self.context.id, self.events.state.instance);
         match child {
             NewChild::Task(task) => {
                 let id = tasks::id::derived(&task.queue, &origin, seed, 0);
@@ -37,7 +44,8 @@ impl Change<'_> {
             }
             NewChild::Workflow { kind, key, start } => {
                 let id = RunType::Workflow.id(&kind, &key.unwrap_or_else(|| derived_id("", &origin, seed)));
-                let parent = Parent { id: self.context.id.into(), instance: self.state.instance, name: reports_to };
+                let parent =
+                    Parent { id: self.context.id.into(), instance: self.events.state.instance, name: reports_to };
                 let start = Start { parent: Some(parent), trace: trace.cloned(), ..*start };
                 self.effects.push(told(&id, Command::Start(Box::new(start))));
                 id.into()
@@ -45,7 +53,7 @@ impl Change<'_> {
         }
     }
 
-    pub(super) fn send(&mut self, to: String, command: Command, trace: Option<&Arc<str>>) {
+    pub fn send(&mut self, to: String, command: Command, trace: Option<&Arc<str>>) {
         self.effects.push(match command {
             Command::Tell(message) => {
                 Effect::tell::<Run>(to, &Command::Tell(Message { trace: trace.cloned(), ..message }))
@@ -54,36 +62,36 @@ impl Change<'_> {
         });
     }
 
-    pub(super) fn cancel_children(&mut self) {
-        (0..self.workflow().entries.len()).for_each(|index| self.cancel_child(index));
+    pub fn cancel_children(&mut self) {
+        (0..self.events.workflow().entries.len()).for_each(|index| self.cancel_child(index));
     }
 
     /// Like [`Self::cancel_child`], but an attempt at a task that has begun goes on. Only its end shows that it has
     /// stopped, and the workflow may have to undo it.
-    pub(super) fn withdraw_child(&mut self, index: usize) {
-        match self.workflow().entries[index].child.clone().filter(|child| id::parse(child).is_none()) {
-            Some(task) => self.effects.push(Effect::tell::<Task>(&*task, &tasks::Command::Purge { bound: u64::MAX })),
+    pub fn withdraw_child(&mut self, index: usize) {
+        match self.events.workflow().entries[index].child.as_deref().filter(|child| id::parse(child).is_none()) {
+            Some(task) => self.effects.push(Effect::tell::<Task>(task, &tasks::Command::Purge { bound: u64::MAX })),
             None => self.cancel_child(index),
         }
     }
 
     /// Does nothing unless the entry is a child that may still run. TELLS-IN-ORDER: the cancellation cannot overtake
     /// the creation.
-    pub(super) fn cancel_child(&mut self, index: usize) {
-        let entry = &self.workflow().entries[index];
+    pub fn cancel_child(&mut self, index: usize) {
+        let entry = &self.events.workflow().entries[index];
         let may_run = entry.is_open(EntryType::Child) || entry.is_cancellation();
         let Some(child) = entry.child.as_deref().filter(|_| may_run) else { return };
         let cancel = match id::parse(child) {
             Some(_) => Effect::tell::<Run>(
                 child,
-                &Command::CancelChild { instance: self.state.instance, name: entry.name.clone() },
+                &Command::CancelChild { instance: self.events.state.instance, name: entry.name.clone() },
             ),
             None => Effect::tell::<Task>(child, &tasks::Command::Cancel),
         };
         self.effects.push(cancel);
     }
 
-    pub(super) fn tell_parent(&mut self, parent: &Parent, end: End, outcome: Json) {
+    pub fn tell_parent(&mut self, parent: &Parent, end: End, outcome: Json) {
         let Some(name) = parent.name.clone() else { return };
         let ended = ChildEnd { name, child: self.context.id.into(), instance: Some(parent.instance), end, outcome };
         self.effects.push(Effect::tell::<Run>(&*parent.id, &Command::ChildEnded(ended)));

@@ -2,7 +2,8 @@
 
 use super::{
     Json,
-    change::{Change, Outcome},
+    change::Change,
+    events::Outcome,
     journal::EntryType,
     limits::ATTEMPTS_MAX,
     mailbox::Answer,
@@ -188,32 +189,32 @@ impl<'a> Change<'a> {
         // A worker that only gives the run back may not know its code.
         let knows_code = number.is_some() && !(ops.is_empty() && matches!(then, Then::Release { .. }));
         let (recorded, ends_lease) = (knows_code.then_some(code_version), then != Then::Continue);
-        if self.state.actor.is_some() {
-            self.actor_ops(ops, code_version, trace.as_ref())?;
-        } else if !self.workflow_ops(ops, trace)? {
+        if self.events.state.actor.is_some() {
+            self.actor().record(ops, code_version, trace.as_ref())?;
+        } else if !self.workflow().record(ops, trace)? {
             *self = Self::new(stored, &context);
-            self.emit(Fact::Committed { number, code_version: None, ends_lease: true, is_refused: true });
-            self.emit(Fact::Blocked { error: text(&journal_full()) });
+            self.events.emit(Fact::Committed { number, code_version: None, ends_lease: true, is_refused: true });
+            self.events.emit(Fact::Blocked { error: text(&journal_full()) });
             return Ok(Reply::JournalFull);
         }
-        self.emit(Fact::Committed { number, code_version: recorded, ends_lease, is_refused: false });
+        self.events.emit(Fact::Committed { number, code_version: recorded, ends_lease, is_refused: false });
         self.go_on(then, seen)?;
-        Ok(committed(&self.state, self.state.running()))
+        Ok(committed(&self.events.state, self.events.state.running()))
     }
 
     fn go_on(&mut self, then: Then, seen: u64) -> Result<(), Rejection> {
         let now_ms = self.context.now_ms;
         match then {
             Then::Continue => {}
-            Then::Block(error) => self.emit(Fact::Blocked { error }),
-            Then::Release { delay_ms } => self.emit(Fact::Queued { from_ms: now_ms.saturating_add(delay_ms) }),
+            Then::Block(error) => self.events.emit(Fact::Blocked { error }),
+            Then::Release { delay_ms } => self.events.emit(Fact::Queued { from_ms: now_ms.saturating_add(delay_ms) }),
             Then::Retry { error, delay_ms, attempts_max } => {
-                let backoff = Retry::BUILT_IN.backoff(self.state.failures.saturating_add(2));
+                let backoff = Retry::BUILT_IN.backoff(self.events.state.failures.saturating_add(2));
                 let pause_ms = delay_ms.unwrap_or(u64::try_from(backoff.as_millis()).unwrap_or(u64::MAX));
                 self.fail_attempt(error, pause_ms, attempts_max.unwrap_or(ATTEMPTS_MAX));
             }
-            then if self.state.actor.is_some() => self.end_turn(&then)?,
-            then => self.leave_workflow(then, seen)?,
+            then if self.events.state.actor.is_some() => self.actor().end_turn(&then)?,
+            then => self.workflow().leave(then, seen)?,
         }
         Ok(())
     }

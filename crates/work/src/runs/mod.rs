@@ -17,6 +17,8 @@ mod carry;
 mod change;
 mod children;
 pub(crate) mod commit;
+mod entries;
+mod events;
 pub(crate) mod id;
 pub(crate) mod journal;
 pub(crate) mod limits;

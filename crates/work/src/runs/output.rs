@@ -5,7 +5,7 @@
 
 use super::{
     Json,
-    change::Change,
+    events::Events,
     journal::{EntryStatus, EntryType},
     limits::OUTPUT_BYTES_MAX,
     messages::{Fact, Rejection},
@@ -58,51 +58,49 @@ impl Output {
     }
 }
 
-impl Change<'_> {
-    pub(super) fn emit_output(&mut self, step: &Arc<str>, mut values: Vec<Json>) -> Result<(), Rejection> {
-        let workflow = self.workflow();
-        if workflow.index_of(step).is_some_and(|index| !workflow.entries[index].is_open(EntryType::Step)) {
-            return Err(Rejection::Conflict(format!("`{step}` is no step that may still run")));
-        }
-        let (mut bytes, was_truncated) = workflow.output.as_ref().map_or((0, false), |o| (o.bytes, o.is_truncated));
-        if was_truncated {
-            return Ok(());
-        }
-        let given = values.len();
-        values.retain(|value| {
-            bytes += value.len();
-            bytes <= OUTPUT_BYTES_MAX
-        });
-        let (kept, (execution, is_retry)) = (values.len(), self.execution_of(step));
-        if kept > 0 {
-            self.emit(Fact::Emitted { execution, is_retry, values });
-        }
-        if kept < given {
-            self.emit(Fact::OutputTruncated);
-        }
-        Ok(())
+pub(super) fn emit(events: &mut Events, step: &Arc<str>, mut values: Vec<Json>) -> Result<(), Rejection> {
+    let workflow = events.workflow();
+    if workflow.index_of(step).is_some_and(|index| !workflow.entries[index].is_open(EntryType::Step)) {
+        return Err(Rejection::Conflict(format!("`{step}` is no step that may still run")));
     }
-
-    /// Tells readers of an execution that ends without having emitted, if an earlier one has.
-    pub(super) fn note_silent_retry(&mut self, step: &Arc<str>) {
-        if self.workflow().output.as_ref().is_some_and(|output| !output.is_truncated)
-            && let (execution, true) = self.execution_of(step)
-        {
-            self.emit(Fact::Emitted { execution, is_retry: true, values: Vec::new() });
-        }
+    let (mut bytes, was_truncated) = workflow.output.as_ref().map_or((0, false), |o| (o.bytes, o.is_truncated));
+    if was_truncated {
+        return Ok(());
     }
+    let given = values.len();
+    values.retain(|value| {
+        bytes += value.len();
+        bytes <= OUTPUT_BYTES_MAX
+    });
+    let (kept, (execution, is_retry)) = (values.len(), execution_of(events, step));
+    if kept > 0 {
+        events.emit(Fact::Emitted { execution, is_retry, values });
+    }
+    if kept < given {
+        events.emit(Fact::OutputTruncated);
+    }
+    Ok(())
+}
 
-    /// The present execution of a step, and true if it replaces one that has emitted.
-    fn execution_of(&self, step: &Arc<str>) -> (Execution, bool) {
-        let (workflow, token) = (self.workflow(), self.state.running().map_or(0, |held| held.lease.token));
-        let attempt = workflow.index_of(step).map_or(0, |index| workflow.entries[index].attempts).saturating_add(1);
-        let last = workflow.output.iter().flat_map(|output| &output.executions).find(|last| last.step == *step);
-        match last {
-            Some(last) if (last.token, last.attempt) == (token, attempt) => (last.clone(), false),
-            _ => {
-                let number = last.map_or(0, |last| last.number.saturating_add(1)).max(attempt);
-                (Execution { step: step.clone(), token, attempt, number }, last.is_some())
-            }
+/// Tells readers of an execution that ends without having emitted, if an earlier one has.
+pub(super) fn note_silent_retry(events: &mut Events, step: &Arc<str>) {
+    if events.workflow().output.as_ref().is_some_and(|output| !output.is_truncated)
+        && let (execution, true) = execution_of(events, step)
+    {
+        events.emit(Fact::Emitted { execution, is_retry: true, values: Vec::new() });
+    }
+}
+
+/// The present execution of a step, and true if it replaces one that has emitted.
+fn execution_of(events: &Events, step: &Arc<str>) -> (Execution, bool) {
+    let (workflow, token) = (events.workflow(), events.state.running().map_or(0, |held| held.lease.token));
+    let attempt = workflow.index_of(step).map_or(0, |index| workflow.entries[index].attempts).saturating_add(1);
+    let last = workflow.output.iter().flat_map(|output| &output.executions).find(|last| last.step == *step);
+    match last {
+        Some(last) if (last.token, last.attempt) == (token, attempt) => (last.clone(), false),
+        _ => {
+            let number = last.map_or(0, |last| last.number.saturating_add(1)).max(attempt);
+            (Execution { step: step.clone(), token, attempt, number }, last.is_some())
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Questions: signals with a number, whose caller waits for the workflow's reply.
 
 use super::{
-    change::{Change, Outcome},
+    entries::Entries,
+    events::Outcome,
     journal::Unread,
     limits::{INBOX_MAX, QUESTION_REPLY_BYTES_MAX},
     mailbox::{Answer, Replied},
@@ -81,15 +82,15 @@ impl Questions {
     }
 }
 
-impl Change<'_> {
+impl Entries<'_> {
     /// The signal's data gets the number, so the entry of a wait has it, too.
     pub(super) fn ask(&mut self, Signal { name, data }: Signal) -> Outcome {
-        let number = self.workflow().questions.as_ref().map_or(0, |questions| questions.asked) + 1;
+        let number = self.events.workflow().questions.as_ref().map_or(0, |questions| questions.asked) + 1;
         let data = format!(r#"{{"$quorate":"question","number":{number},"data":{data}}}"#).into();
-        let sequence = self.next_sequence();
+        let sequence = self.events.next_sequence();
         self.signal(Signal { name, data })?;
-        self.emit(Fact::Asked { number, sequence });
-        match self.workflow().is_overfull() {
+        self.events.emit(Fact::Asked { number, sequence });
+        match self.events.workflow().is_overfull() {
             true => Err(Rejection::InboxFull),
             false => Ok(Reply::Received(number)),
         }
@@ -97,8 +98,8 @@ impl Change<'_> {
 
     /// Only the first reply to a question counts.
     pub(super) fn reply(&mut self, answer: Answer) {
-        if self.workflow().questions.as_ref().is_some_and(|questions| questions.is_open(answer.number)) {
-            self.emit(Fact::Replied(answer));
+        if self.events.workflow().questions.as_ref().is_some_and(|questions| questions.is_open(answer.number)) {
+            self.events.emit(Fact::Replied(answer));
         }
     }
 }

@@ -4,11 +4,11 @@
 //! A workflow that began for held signals and reads none of them has no successor. Otherwise it would repeat for ever.
 
 use super::{
-    change::{Change, Outcome},
+    events::Outcome,
     journal::{Unread, Workflow},
     messages::{Fact, Rejection, Start},
     output::Output,
-    workflow::fingerprint_of,
+    workflow::{WorkflowChange, fingerprint_of},
 };
 use quorate_entity::Effect;
 use serde::{Deserialize, Serialize};
@@ -44,29 +44,29 @@ impl Successor {
     }
 }
 
-impl Change<'_> {
+impl WorkflowChange<'_> {
     pub(super) fn start_or_reuse(&mut self, kind: &str, mut start: Start) -> Outcome {
-        let (signal, has_ended) = (start.signal.take(), self.state.status().has_ended());
-        let is_new = has_ended || self.state.workflow.is_none();
+        let (signal, has_ended) = (start.signal.take(), self.events.state.status().has_ended());
+        let is_new = has_ended || self.events.state.workflow.is_none();
         if has_ended {
             self.start_again(start.clone(), None, VecDeque::new());
         } else if is_new || signal.is_none() {
             self.start(kind, start.clone())?;
         }
         if let Some(signal) = signal {
-            let sequence = self.next_sequence();
-            self.signal(signal)?;
-            self.emit(Fact::SignalHeld { sequence, start: Box::new(start), is_owed: !is_new });
-            if self.workflow().is_overfull() {
+            let sequence = self.events.next_sequence();
+            self.entries().signal(signal)?;
+            self.events.emit(Fact::SignalHeld { sequence, start: Box::new(start), is_owed: !is_new });
+            if self.events.workflow().is_overfull() {
                 return Err(Rejection::InboxFull);
             }
         }
-        Ok(self.summary(is_new))
+        Ok(self.events.summary(is_new))
     }
 
     /// The successor of a workflow that ends now, and its signals.
     pub(super) fn successor(&self) -> Option<(Successor, VecDeque<Unread>)> {
-        let Workflow { successor, signals, .. } = self.workflow();
+        let Workflow { successor, signals, .. } = self.events.workflow();
         let mut successor = successor.as_deref()?.clone();
         successor.keep(signals);
         let signals: VecDeque<Unread> = signals.iter().filter(|signal| successor.holds(signal)).cloned().collect();
@@ -82,29 +82,29 @@ impl Change<'_> {
 
     /// Returns the signals to the inbox that waits have taken after `seen`. The worker has not got them.
     pub(super) fn return_unseen_signals(&mut self, seen: u64) {
-        for index in self.workflow().indexes(|entry| entry.resolved > seen && entry.taken_signal().is_some()) {
-            self.emit(Fact::SignalReturned { index });
+        for index in self.events.workflow().indexes(|entry| entry.resolved > seen && entry.taken_signal().is_some()) {
+            self.events.emit(Fact::SignalReturned { index });
         }
     }
 
     /// Replaces the workflow that has ended.
     fn start_again(&mut self, start: Start, successor: Option<Box<Successor>>, signals: VecDeque<Unread>) {
-        let (closed, resolved) = (self.state.closed.clone(), self.workflow().resolved);
-        let questions = self.workflow().questions.clone();
-        let (kind, fingerprint) = (self.state.kind.clone(), fingerprint_of(&start.input));
-        self.emit(Fact::Started { kind, start: Box::new(start), fingerprint, instance: self.context.random });
-        let mut state = self.state.clone();
+        let (closed, resolved) = (self.events.state.closed.clone(), self.events.workflow().resolved);
+        let questions = self.events.workflow().questions.clone();
+        let (kind, fingerprint) = (self.events.state.kind.clone(), fingerprint_of(&start.input));
+        self.events.emit(Fact::Started { kind, start: Box::new(start), fingerprint, instance: self.context.random });
+        let mut state = self.events.state.clone();
         // The worker of the ended workflow may repeat its last commit.
         state.closed = closed;
         if let Some(workflow) = &mut state.workflow {
             (workflow.unread, workflow.signals) = (signals.len(), signals);
             (workflow.resolved, workflow.successor, workflow.questions) = (resolved, successor, questions);
-            if self.can_carry(workflow) {
-                self.carry(workflow);
+            if self.carried.is_complete(workflow) {
+                self.carried.copy(workflow, self.events);
                 self.effects.push(Effect::forget_history());
             }
-            workflow.output = Some(Box::new(Output { after: self.next_sequence(), ..Output::default() }));
+            workflow.output = Some(Box::new(Output { after: self.events.next_sequence(), ..Output::default() }));
         }
-        self.emit(Fact::Snapshot(Box::new(state)));
+        self.events.emit(Fact::Snapshot(Box::new(state)));
     }
 }
