@@ -1,6 +1,6 @@
 //! Grows the cluster while the faults go on. A move that the cluster refuses or cancels is begun again.
 
-use super::Run;
+use super::injector::Injector;
 use crate::{cluster::Node, faults::Times, growth::Move, report::FaultRecord, verdict::Verdict};
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -17,7 +17,8 @@ const ATTEMPT_PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// The verdict on the moves of a run, and a record of each.
 pub(super) struct Moves {
-    pub verdict: Verdict,
+    /// `None` if the run has no moves.
+    pub verdict: Option<Verdict>,
     pub records: Vec<FaultRecord>,
 }
 
@@ -32,67 +33,67 @@ struct Course {
     obstacle: String,
 }
 
-impl Run {
-    /// Makes the moves in their order. Their time is limited only after `healed`. Returns `None` if the run has none.
-    pub(super) async fn grow(&self, started: Instant, healed: &CancellationToken) -> Option<Moves> {
-        let within = self.settings.plan.recover_within + ATTEMPT_PAUSE_MAX;
-        let mut moves = Moves { verdict: Verdict::new(INVARIANT), records: Vec::new() };
-        for planned in &self.moves {
-            if !self.is_due((started + planned.at).into()).await {
-                break;
-            }
-            let mut course = Course::default();
-            let deadline = async {
-                healed.cancelled().await;
-                tokio::time::sleep(within).await;
-            };
-            let is_complete = tokio::select! {
-                () = self.complete(*planned, &mut course, started) => true,
-                () = deadline => false,
-            };
-            let Course { times, refusals, cancellations, obstacle, .. } = course;
-            let trouble = (!is_complete).then(|| format!("not complete after {within:?} without faults: {obstacle}"));
-            let detail = || format!("{planned}: {}", trouble.as_deref().unwrap_or_default());
-            moves.verdict.expect(is_complete, detail, Vec::new);
-            let name = format!("{planned} ({refusals} refused, {cancellations} cancelled)");
-            moves.records.push(FaultRecord::named(name, EXPECTATION, planned.at, times, started, trouble));
-            if !is_complete {
-                break;
-            }
+/// Makes the moves in their order. Their time is limited only after `healed`.
+pub(super) async fn run(injector: &Injector, moves: &[Move], healed: &CancellationToken) -> Moves {
+    let Injector { testbed, started, .. } = injector;
+    let within = testbed.settings.plan.recover_within + ATTEMPT_PAUSE_MAX;
+    let mut verdict = Verdict::new(INVARIANT);
+    let mut records = Vec::new();
+    for planned in moves {
+        if !testbed.is_due((*started + planned.at).into()).await {
+            break;
         }
-        (!self.moves.is_empty()).then_some(moves)
+        let mut course = Course::default();
+        let deadline = async {
+            healed.cancelled().await;
+            tokio::time::sleep(within).await;
+        };
+        let is_complete = tokio::select! {
+            () = complete(injector, *planned, &mut course) => true,
+            () = deadline => false,
+        };
+        let Course { times, refusals, cancellations, obstacle, .. } = course;
+        let trouble = (!is_complete).then(|| format!("not complete after {within:?} without faults: {obstacle}"));
+        let detail = || format!("{planned}: {}", trouble.as_deref().unwrap_or_default());
+        verdict.expect(is_complete, detail, Vec::new);
+        let name = format!("{planned} ({refusals} refused, {cancellations} cancelled)");
+        records.push(FaultRecord::named(name, EXPECTATION, planned.at, times, *started, trouble));
+        if !is_complete {
+            break;
+        }
     }
+    Moves { verdict: (!moves.is_empty()).then_some(verdict), records }
+}
 
-    /// Asks one node after the other until the cluster has the shards.
-    async fn complete(&self, planned: Move, course: &mut Course, started: Instant) {
-        let note = |what: &str| self.note(format!("{:>6.1} s  {planned}: {what}", started.elapsed().as_secs_f64()));
-        for node in self.cluster.nodes().iter().cycle() {
-            match node.ask(PATH).await {
-                Some(growth) if growth["shards"] == planned.shards => break,
-                Some(growth) if growth["move"].is_null() => {
-                    if std::mem::take(&mut course.is_under_way) {
-                        course.cancellations += 1;
-                        note(&format!("cancelled: {}", growth["cancelled"]));
-                    }
-                    course.begin(node, planned.shards).await;
-                    if course.is_under_way {
-                        note("under way");
-                    }
+/// Asks one node after the other until the cluster has the shards.
+async fn complete(injector: &Injector, planned: Move, course: &mut Course) {
+    let note = |what: &str| injector.note_with_time(&format!("{planned}: {what}"));
+    for node in injector.testbed.cluster.nodes().iter().cycle() {
+        match node.ask(PATH).await {
+            Some(growth) if growth["shards"] == planned.shards => break,
+            Some(growth) if growth["move"].is_null() => {
+                if std::mem::take(&mut course.is_under_way) {
+                    course.cancellations += 1;
+                    note(&format!("cancelled: {}", growth["cancelled"]));
                 }
-                Some(growth) => {
-                    course.obstacle = growth["move"].to_string();
-                    if !std::mem::replace(&mut course.is_under_way, true) {
-                        note("under way");
-                    }
+                course.begin(node, planned.shards).await;
+                if course.is_under_way {
+                    note("under way");
                 }
-                None if course.obstacle.is_empty() => course.obstacle = format!("no node answers `GET {PATH}`"),
-                None => {}
             }
-            tokio::time::sleep(POLL).await;
+            Some(growth) => {
+                course.obstacle = growth["move"].to_string();
+                if !std::mem::replace(&mut course.is_under_way, true) {
+                    note("under way");
+                }
+            }
+            None if course.obstacle.is_empty() => course.obstacle = format!("no node answers `GET {PATH}`"),
+            None => {}
         }
-        course.times.healed = Some(Instant::now());
-        note("complete");
+        tokio::time::sleep(POLL).await;
     }
+    course.times.healed = Some(Instant::now());
+    note("complete");
 }
 
 impl Course {

@@ -3,16 +3,13 @@
 //! Invariant: no fault of the nodes is active during a deploy, or while the canary runs. So every shard keeps a
 //! majority, and a replica with the first build can own it, which keeps the canary's way back open.
 
-use super::{Planned, Run};
+use super::injector::{Injector, Planned};
 use crate::{
     faults::process,
     rollout::{Deploy, Rollout, Step},
     verdict::Verdict,
 };
-use std::{
-    path::PathBuf,
-    time::{Duration, Instant},
-};
+use std::{path::PathBuf, time::Duration};
 
 const INVARIANT: &str = "rollout-completes";
 const EXPECTATION: &str = "the node drains with exit code 0, and becomes ready with the other build";
@@ -25,24 +22,28 @@ enum Stop {
     CommandFailed,
 }
 
-impl Run {
-    /// Makes each deploy at its time from now, and stores the verdict.
-    pub(super) async fn roll_out(&self, started: Instant) {
-        let Some(rollout) = &self.rollout else { return };
-        let outcome = Box::pin(self.deploy_all(rollout, started)).await;
-        *self.rollout_verdict.lock() = Some(judge(outcome));
-    }
+struct Deployer<'a> {
+    injector: &'a Injector,
+    /// The number that each deploy has as a fault.
+    number: u64,
+}
 
-    async fn deploy_all(&self, rollout: &Rollout, started: Instant) -> Result<(), Stop> {
+/// Makes each deploy at its time from now. Returns `None` if the run has no rollout.
+pub(super) async fn run(injector: &Injector, rollout: Option<&Rollout>, number: u64) -> Option<Verdict> {
+    Some(judge(Box::pin(Deployer { injector, number }.deploy_all(rollout?)).await))
+}
+
+impl Deployer<'_> {
+    async fn deploy_all(&self, rollout: &Rollout) -> Result<(), Stop> {
         let now = tokio::time::Instant::now();
-        let first_binary = self.cluster.node(1).binary();
+        let first_binary = self.injector.testbed.cluster.node(1).binary();
         let deploy = |deploy: Deploy| {
             let binary = if deploy.step == Step::Rollback { &first_binary } else { &rollout.next_binary };
-            self.deploy(deploy, binary.clone(), started)
+            self.deploy(deploy, binary.clone())
         };
 
         self.wait_until(now + rollout.canary.at).await?;
-        let alone = self.alone.write().await;
+        let alone = self.injector.alone.write().await;
         deploy(rollout.canary).await?;
         tokio::time::sleep(rollout.trial).await;
         deploy(rollout.rollback).await?;
@@ -50,7 +51,7 @@ impl Run {
 
         for upgrade in &rollout.upgrades {
             self.wait_until(now + upgrade.at).await?;
-            let _alone = self.alone.write().await;
+            let _alone = self.injector.alone.write().await;
             deploy(*upgrade).await?;
         }
         // The last deploy may be late, and the next build can store its new forms only from now on.
@@ -59,16 +60,14 @@ impl Run {
     }
 
     async fn wait_until(&self, at: tokio::time::Instant) -> Result<(), Stop> {
-        if self.is_due(at).await { Ok(()) } else { Err(Stop::CommandFailed) }
+        if self.injector.testbed.is_due(at).await { Ok(()) } else { Err(Stop::CommandFailed) }
     }
 
-    async fn deploy(&self, deploy: Deploy, binary: PathBuf, started: Instant) -> Result<(), Stop> {
-        let faults = self.settings.plan.events.len() + self.combined.len() + self.overloads.len();
-        // Deploys never overlap, so they share the first number that no fault has.
-        let number = (faults + self.worker_kills.len()) as u64 + 1;
+    async fn deploy(&self, deploy: Deploy, binary: PathBuf) -> Result<(), Stop> {
         let name = deploy.to_string();
-        let planned = Planned { number, name, expectation: EXPECTATION, at: deploy.at, lasts: Duration::ZERO };
-        let outcome = self.stage(planned, started, |stage| Box::pin(process::deploy(stage, deploy.node, binary))).await;
+        let planned =
+            Planned { number: self.number, name, expectation: EXPECTATION, at: deploy.at, lasts: Duration::ZERO };
+        let outcome = self.injector.stage(planned, |stage| Box::pin(process::deploy(stage, deploy.node, binary))).await;
         outcome.map_err(|trouble| Stop::DeployFailed(format!("{deploy}: {}", trouble.reason())))
     }
 }

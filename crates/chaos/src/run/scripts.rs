@@ -1,19 +1,15 @@
 //! Starts, watches and stops the user's commands, and runs the fault `kill-worker` beside the other faults.
 
-use super::{Planned, Run};
+use super::injector::{Injector, Planned};
 use crate::{
     cluster::Cluster,
     commands::{Commands, KILL_WORKER, WorkerKill},
     faults::{Stage, Trouble},
-    refused,
+    progress::News,
     script::{self, Script},
     verdict::Verdict,
 };
-use std::{
-    path::PathBuf,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 use tokio_util::sync::CancellationToken;
 
 const EXPECTATION: &str = "the worker starts again, and repeats the work that it had not finished";
@@ -27,23 +23,26 @@ pub(super) struct Scripts {
     pub worker: Option<Arc<Script>>,
     check: Option<Script>,
     /// The commands list their refused writes here.
-    refused_file: PathBuf,
+    pub refused_file: PathBuf,
+    /// Time for the load to end, and for the check.
+    timeout: Duration,
     /// Cancelled when the load or the worker has failed. No further fault begins then.
     pub failed: CancellationToken,
 }
 
 impl Scripts {
-    pub fn new(commands: Commands, cluster: &Cluster) -> Self {
+    pub fn new(commands: &Commands, cluster: &Cluster, timeout: Duration) -> Self {
         let urls = cluster.urls();
         let refused_file = cluster.dir().join("refused.txt");
-        let script = |role, command: Option<String>| {
-            command.map(|command| Script::new(role, command, &urls, refused_file.clone()))
+        let script = |role, command: &Option<String>| {
+            command.clone().map(|command| Script::new(role, command, &urls, refused_file.clone()))
         };
         Self {
-            load: script(script::LOAD, commands.load),
-            worker: script(script::WORKER, commands.worker).map(Arc::new),
-            check: script(script::CHECK, commands.check),
+            load: script(script::LOAD, &commands.load),
+            worker: script(script::WORKER, &commands.worker).map(Arc::new),
+            check: script(script::CHECK, &commands.check),
             refused_file,
+            timeout,
             failed: CancellationToken::new(),
         }
     }
@@ -72,6 +71,35 @@ impl Scripts {
         self.worker.as_deref().is_some_and(has_ended)
     }
 
+    /// Sends SIGTERM to the load, and waits until all its processes have ended.
+    pub async fn stop_load(&self, load: &Script) {
+        self.watch();
+        load.terminate();
+        let within = self.timeout;
+        if !load.wait(within, Script::is_gone).await {
+            load.fail(&format!("hangs: it was still running {within:?} after SIGTERM; {MORE_TIME}"));
+        } else if let Some(status) = load.status()
+            && !status.success()
+            && !script::is_terminated(status)
+        {
+            load.fail_with(status);
+        }
+    }
+
+    /// Runs the check, if there is one.
+    pub async fn run_check(&self, news: &(dyn Fn(News) + Send + Sync)) {
+        let Some(check) = &self.check else { return };
+        news(News::Note("running your check".into()));
+        check.start();
+        let within = self.timeout;
+        check.wait(within, |check| check.status().is_some() || check.has_failed()).await;
+        match check.status() {
+            Some(status) if status.success() => check.kill(),
+            Some(status) => check.fail_with(status),
+            None => check.fail(&format!("hangs: it was still running after {within:?}; {MORE_TIME}")),
+        }
+    }
+
     /// Stops the worker, and returns the verdict on each command.
     pub async fn finish(&self) -> Vec<Verdict> {
         if let Some(worker) = &self.worker
@@ -88,56 +116,18 @@ impl Scripts {
     }
 }
 
-impl Run {
-    /// Sends SIGTERM to the load, and waits until all its processes have ended.
-    pub(super) async fn stop_load(&self, load: &Script) {
-        self.scripts.watch();
-        load.terminate();
-        let within = self.settings.plan.recover_within;
-        if !load.wait(within, Script::is_gone).await {
-            load.fail(&format!("hangs: it was still running {within:?} after SIGTERM; {MORE_TIME}"));
-        } else if let Some(status) = load.status()
-            && !status.success()
-            && !script::is_terminated(status)
-        {
-            load.fail_with(status);
+/// Runs each kill at its time from now.
+pub(super) async fn kill_workers(injector: &Injector, kills: &[WorkerKill], first_number: u64) {
+    let Some(worker) = &injector.testbed.scripts.worker else { return };
+    let now = tokio::time::Instant::now();
+    for (number, &WorkerKill { at, lasts }) in (first_number..).zip(kills) {
+        if !injector.testbed.is_due(now + at).await || has_ended(worker) {
+            return;
         }
-    }
-
-    /// Looks up these refused writes, and those that the commands have listed. Call it when the cluster is idle.
-    pub(super) async fn judge_refused(&self, paths: Vec<String>) -> Option<Verdict> {
-        let within = self.settings.plan.recover_within;
-        refused::check(paths, &self.scripts.refused_file, &self.cluster.urls(), within).await
-    }
-
-    /// Runs the check, if there is one.
-    pub(super) async fn run_check(&self) {
-        let Some(check) = &self.scripts.check else { return };
-        self.note("running your check");
-        check.start();
-        let within = self.settings.plan.recover_within;
-        check.wait(within, |check| check.status().is_some() || check.has_failed()).await;
-        match check.status() {
-            Some(status) if status.success() => check.kill(),
-            Some(status) => check.fail_with(status),
-            None => check.fail(&format!("hangs: it was still running after {within:?}; {MORE_TIME}")),
-        }
-    }
-
-    /// Runs each kill at its time from now.
-    pub(super) async fn kill_workers(&self, started: Instant) {
-        let Some(worker) = &self.scripts.worker else { return };
-        let now = tokio::time::Instant::now();
-        let first_number = (self.settings.plan.events.len() + self.combined.len() + self.overloads.len()) as u64 + 1;
-        for (number, &WorkerKill { at, lasts }) in (first_number..).zip(&self.worker_kills) {
-            if !self.is_due(now + at).await || has_ended(worker) {
-                return;
-            }
-            let planned = Planned { number, name: KILL_WORKER.to_owned(), expectation: EXPECTATION, at, lasts };
-            let worker = worker.clone();
-            let outcome = self.stage(planned, started, move |stage| Box::pin(kill_worker(stage, worker))).await;
-            self.own.lock().count(KILL_WORKER, outcome);
-        }
+        let planned = Planned { number, name: KILL_WORKER.to_owned(), expectation: EXPECTATION, at, lasts };
+        let worker = worker.clone();
+        let outcome = injector.stage(planned, move |stage| Box::pin(kill_worker(stage, worker))).await;
+        injector.own.lock().count(KILL_WORKER, outcome);
     }
 }
 
