@@ -151,10 +151,9 @@ impl Stopping {
         self.attempts.insert(id, attempt);
     }
 
-    fn remove(&mut self, id: &Arc<str>) -> Option<Attempt> {
-        let attempt = self.attempts.remove(id)?;
+    fn remove(&mut self, id: &Arc<str>) {
+        let Some(attempt) = self.attempts.remove(id) else { return };
         attempt.key.iter().for_each(|key| self.by_key.remove(key));
         self.by_end.remove(&(attempt.until_ms, id.clone()));
-        Some(attempt)
     }
 }

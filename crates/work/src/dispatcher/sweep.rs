@@ -19,9 +19,7 @@ use crate::{
 };
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use quorate_entity::Place;
-use quorate_runtime::cluster::{
-    AskError, AskOptions, ChangesOf, Cluster, Idempotency, OwnedShard, Receipt, Unavailable,
-};
+use quorate_runtime::cluster::{AskError, AskOptions, ChangesOf, Cluster, Idempotency, Receipt, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
@@ -56,7 +54,6 @@ pub async fn begin_sweep(cluster: &Cluster, request: BeginSweep, timeout: Durati
 }
 
 pub(super) struct Sweeper {
-    shard: OwnedShard,
     commands: Arc<Commands<Task>>,
     tracker: Arc<Tracker<Task>>,
     retries: Arc<Retries>,
@@ -65,12 +62,7 @@ pub(super) struct Sweeper {
 impl Sweeper {
     pub fn start(commands: &Arc<Commands<Task>>, tracker: &Arc<Tracker<Task>>, retries: &Arc<Retries>) -> Arc<Self> {
         let shard = &tracker.shard;
-        let sweeper = Arc::new(Self {
-            shard: shard.clone(),
-            commands: commands.clone(),
-            tracker: tracker.clone(),
-            retries: retries.clone(),
-        });
+        let sweeper = Arc::new(Self { commands: commands.clone(), tracker: tracker.clone(), retries: retries.clone() });
         shard.spawn(tracker.clone().follow_queues(shard.follow::<Sweeps>()));
         shard.spawn(sweeper.clone().run(shard.follow::<Sweeps>()));
         sweeper
@@ -83,7 +75,7 @@ impl Sweeper {
         let options = AskOptions { idempotency, ..AskOptions::default() };
         let answer = self.commands.cluster()?.entity::<Sweeps>(queue.as_str()).ask_with(begin, options).await?;
         // No purged task is leased after the answer.
-        self.tracker.index.lock().configure(&self.shard, &queue)?;
+        self.tracker.index.lock().configure(&self.tracker.shard, &queue)?;
         Ok(Begun { at_ms: answer.reply, replayed: answer.replayed, receipt: answer.receipt })
     }
 
@@ -91,10 +83,9 @@ impl Sweeper {
         let (mut names, mut running) = (HashSet::<(Kind, String)>::new(), FuturesUnordered::new());
         loop {
             for kind in Kind::ALL {
+                let unfinished = self.tracker.shard.places::<Sweeps>((UNFINISHED, kind.name()), None, RUNNING_MAX);
                 // If the shard cannot be read, the node fails.
-                for place in
-                    self.shard.places::<Sweeps>((UNFINISHED, kind.name()), None, RUNNING_MAX).unwrap_or_default()
-                {
+                for place in unfinished.unwrap_or_default() {
                     let has_room = names.iter().filter(|(of, _)| *of == kind).count() < RUNNING_MAX;
                     if has_room && names.insert((kind, place.id.clone())) {
                         running.push(self.clone().try_sweep(kind, place.id));
@@ -119,7 +110,7 @@ impl Sweeper {
 
     async fn sweep(&self, kind: Kind, queue: &str) -> Result<(), Refused> {
         let cluster = self.commands.cluster()?;
-        let bound = self.shard.look::<Sweeps, _>(queue, |bounds| bounds.get(&kind).copied())?;
+        let bound = self.tracker.shard.look::<Sweeps, _>(queue, |bounds| bounds.get(&kind).copied())?;
         let Some(bound) = bound.flatten() else { return Ok(()) };
         // Scheduled tasks become queued, so they come first.
         let statuses: &[Status] =
@@ -127,7 +118,7 @@ impl Sweeper {
         for status in statuses {
             let (list, mut after) = (queue_status(queue, *status), None);
             loop {
-                let mut found = self.shard.places::<Task>((QUEUE_STATUS, &list), after.as_ref(), STEP)?;
+                let mut found = self.tracker.shard.places::<Task>((QUEUE_STATUS, &list), after.as_ref(), STEP)?;
                 let asked = found.iter().filter(|place| *status != Status::Queued || self.may_be_purged(place, bound));
                 let asked: Vec<_> = asked.map(|place| self.sweep_task(&cluster, kind, bound, &place.id)).collect();
                 let swept = join_all(asked).await;
@@ -140,7 +131,7 @@ impl Sweeper {
             }
         }
         if kind == Kind::RetryFailed {
-            discard_outdated_letters(&self.shard, |id| queue_of(id) == Some(queue)).await?;
+            discard_outdated_letters(&self.tracker.shard, |id| queue_of(id) == Some(queue)).await?;
         }
         cluster.entity::<Sweeps>(queue).ask(Command::Finish { kind, bound }).await?;
         Ok(())
@@ -150,7 +141,7 @@ impl Sweeper {
     /// them faster than they come. Only those are read here, because the command would read the task again.
     fn may_be_purged(&self, queued: &Place, bound: u64) -> bool {
         queued.order.saturating_mul(1000) < bound
-            || self.shard.look::<Task, _>(&queued.id, |task| task.is_purged_by(bound)) != Ok(Some(false))
+            || self.tracker.shard.look::<Task, _>(&queued.id, |task| task.is_purged_by(bound)) != Ok(Some(false))
     }
 
     async fn sweep_task(&self, cluster: &Cluster, kind: Kind, bound: u64, id: &str) -> Result<(), Refused> {

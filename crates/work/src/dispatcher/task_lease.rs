@@ -112,8 +112,8 @@ impl TaskLeases {
             let this = self.clone();
             let request = request.clone();
             // Its leases must be stored under the key even if the caller is lost, because it may ask again.
-            let once = async move { this.try_lease_once(&request, &key, is_over && request.is_last).await };
-            self.commands.detached(Box::pin(once)).await
+            let once = Box::pin(async move { this.try_lease_once(&request, &key, is_over && request.is_last).await });
+            self.commands.detached(once).await
         };
         let (tasks, replayed) = self.leases.wait_for_leases(request, try_once).await?;
         Ok(Leased { tasks, replayed })
@@ -141,12 +141,8 @@ impl TaskLeases {
             Try::Nothing(_) => return Ok(tried),
         };
         let options = AskOptions { idempotency: Some(key.clone()), ..AskOptions::default() };
-        let answer = self
-            .commands
-            .cluster()?
-            .entity::<Queue>(queue)
-            .ask_with(queues::Command::KeepLeases(leases), options)
-            .await?;
+        let keep = queues::Command::KeepLeases(leases);
+        let answer = self.commands.cluster()?.entity::<Queue>(queue).ask_with(keep, options).await?;
         match answer.reply {
             // The answer of an earlier try was still on its way.
             queues::Reply::Leases(kept) if answer.replayed => self.replay(queue, key, kept).await,
@@ -174,16 +170,16 @@ impl TaskLeases {
     /// The tasks that are leased for a request at present, in the order of the queue.
     fn leased_for(&self, queue: &str, key: &Idempotency) -> Result<Vec<LeasedTask>, Unavailable> {
         let (request, now_ms) = (token::request(key), self.tracker.shard.now_ms());
-        let mut found =
-            self.tracker.leased_for(queue, request, |id, task: &State| match (&task.spec, &task.phase) {
-                (Some(spec), Phase::Running(lease))
-                    if now_ms < lease.until_ms && token::request_of(id, lease) == request =>
-                {
-                    let Lease { attempt, token, until_ms, .. } = *lease;
-                    Some((spec.place(), LeasedTask::of(id, spec, attempt, token, until_ms)))
-                }
-                _ => None,
-            })?;
+        let leased = |id: &Arc<str>, task: &State| match (&task.spec, &task.phase) {
+            (Some(spec), Phase::Running(lease))
+                if now_ms < lease.until_ms && token::request_of(id, lease) == request =>
+            {
+                let Lease { attempt, token, until_ms, .. } = *lease;
+                Some((spec.place(), LeasedTask::of(id, spec, attempt, token, until_ms)))
+            }
+            _ => None,
+        };
+        let mut found = self.tracker.leased_for(queue, request, leased)?;
         found.sort_unstable_by_key(|(place, _)| *place);
         Ok(found.into_iter().map(|(_, task)| task).collect())
     }

@@ -97,18 +97,6 @@ impl Window {
     pub fn lowest(&self) -> Option<u64> {
         self.entries.first().map(|(order, _)| *order)
     }
-
-    /// Number of entries in memory.
-    #[cfg(test)]
-    fn len(&self) -> usize {
-        self.entries.len()
-    }
-
-    /// True if all entries of the list are in memory.
-    #[cfg(test)]
-    fn is_whole(&self) -> bool {
-        self.known_to.is_none()
-    }
 }
 
 #[cfg(test)]
@@ -157,10 +145,10 @@ mod tests {
                 window.set(&id.as_str().into(), order);
                 if order == Some(0) {
                     window.truncate(2);
-                    prop_assert!(window.len() <= 2);
+                    prop_assert!(window.entries.len() <= 2);
                 }
                 prop_assert_eq!(first(&mut window, &rows), rows.0.first().cloned());
-                prop_assert!(window.len() <= ENTRIES_MAX);
+                prop_assert!(window.entries.len() <= ENTRIES_MAX);
                 if let Some((_, id)) = first(&mut window, &rows) {
                     set(&mut rows, &id, None);
                     window.remove(&id);
@@ -173,13 +161,13 @@ mod tests {
     fn a_long_list_is_read_in_parts_and_its_window_is_bounded() {
         let (mut rows, mut window) = (Rows::default(), Window::default());
         assert_eq!(first(&mut window, &rows), None);
-        assert!(window.is_whole());
+        assert!(window.known_to.is_none());
         for number in 0..ENTRIES_MAX as u64 + 1000 {
             let id = format!("{number:05}");
             rows.0.insert((number, id.clone()));
             window.set(&id.as_str().into(), Some(number));
         }
-        assert!(window.len() == ENTRIES_MAX && !window.is_whole());
+        assert!(window.entries.len() == ENTRIES_MAX && window.known_to.is_some());
         let mut seen = 0;
         while let Some((order, id)) = first(&mut window, &rows) {
             assert_eq!(order, seen);

@@ -27,12 +27,8 @@ pub(super) struct Change<'a> {
 
 impl<'a> Change<'a> {
     pub fn new(stored: &State, context: &Context<'a>) -> Self {
-        Self {
-            context: *context,
-            events: Events::new(stored, context),
-            effects: Vec::new(),
-            carried: Carried::default(),
-        }
+        let events = Events::new(stored, context);
+        Self { context: *context, events, effects: Vec::new(), carried: Carried::default() }
     }
 
     pub fn decide(stored: &State, command: Command, context: &Context<'a>) -> Result<Decision<Run>, Rejection> {
@@ -130,8 +126,8 @@ impl<'a> Change<'a> {
             Phase::Ready { .. } => {}
             _ => return Err(Rejection::NotReady),
         }
-        let (attempt, until_ms) =
-            (self.events.state.failures.saturating_add(1), self.context.now_ms.saturating_add(lease_ms));
+        let attempt = self.events.state.failures.saturating_add(1);
+        let until_ms = self.context.now_ms.saturating_add(lease_ms);
         let lease = Lease { token: self.context.random.max(1), worker, attempt, until_ms };
         let held = Held { lease: lease.clone(), lease_ms, request, commits: 0, resolved: 0 };
         self.events.emit(Fact::Leased { held, retention_ms });

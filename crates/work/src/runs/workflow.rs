@@ -101,8 +101,8 @@ impl WorkflowChange<'_> {
 
     /// Returns `false` if the journal cannot take the ops. The change is useless then.
     pub fn record(&mut self, ops: Vec<Op>, trace: Option<Arc<str>>) -> Result<bool, Rejection> {
-        let (trace, first_new) =
-            (trace.or_else(|| self.events.workflow().trace.clone()), self.events.workflow().entries.len());
+        let trace = trace.or_else(|| self.events.workflow().trace.clone());
+        let first_new = self.events.workflow().entries.len();
         let needs_room = ops.iter().any(needs_room);
         for op in ops {
             self.record_op(op, trace.as_ref())?;
@@ -212,15 +212,15 @@ impl WorkflowChange<'_> {
 
     /// No lost wake-up: a run with news is queued again.
     fn park(&mut self, seen: u64) -> Result<(), Rejection> {
-        if self.events.workflow().news(seen).next().is_none() {
-            if !self.events.workflow().can_be_woken() {
-                return Err(Rejection::Invalid("then: `park` needs an open wait, child or retry time".into()));
-            }
-            self.events.emit(Fact::Parked);
-            self.cancel_open(Entry::can_wake);
-        } else {
-            self.events.emit(Fact::Parked);
+        let has_news = self.events.workflow().news(seen).next().is_some();
+        if !has_news && !self.events.workflow().can_be_woken() {
+            return Err(Rejection::Invalid("then: `park` needs an open wait, child or retry time".into()));
+        }
+        self.events.emit(Fact::Parked);
+        if has_news {
             self.events.emit(Fact::Queued { from_ms: 0 });
+        } else {
+            self.cancel_open(Entry::can_wake);
         }
         Ok(())
     }
@@ -262,11 +262,8 @@ impl WorkflowChange<'_> {
     fn end(&mut self, end: End, outcome: Option<Json>, retention_ms: u64) {
         self.tells().cancel_children();
         if let Some(parent) = self.events.workflow().parent.clone() {
-            self.tells().tell_parent(
-                &parent,
-                end,
-                outcome.clone().unwrap_or_else(|| text("the workflow was cancelled")),
-            );
+            let told = outcome.clone().unwrap_or_else(|| text("the workflow was cancelled"));
+            self.tells().tell_parent(&parent, end, told);
         }
         let successor = self.successor();
         self.events.emit(Fact::Ended { end, outcome, delete_at_ms: self.context.now_ms.saturating_add(retention_ms) });
