@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from ..errors import ApiError, NodesUnreachableError
+from ..values.backoff import backoff
 from .settings import urls_of
 
 RETRIED = frozenset({429, 502, 503, 504, 507})
@@ -114,8 +115,8 @@ class Retries:
         if is_of_one_node and self.failures % self.nodes:
             pause = 0.0
         else:
-            backoff = min(PAUSE_MAX, PAUSE_MIN * 2 ** min(self.failures // self.nodes, 10))
-            pause = max(backoff * random.uniform(0.5, 1.0), getattr(error, "retry_after", 0.0))
+            longest = backoff(PAUSE_MIN, self.failures // self.nodes, PAUSE_MAX)
+            pause = max(longest * random.uniform(0.5, 1.0), getattr(error, "retry_after", 0.0))
         return pause if now + pause < self.deadline else None
 
     def _pause_after_refusal(self, error: ApiError, now: float) -> float | None:
@@ -124,7 +125,7 @@ class Retries:
         least = max(error.retry_after, PAUSE_MIN)
         if now + least >= deadline:
             return None
-        spread = min(SPREAD_MIN * 2 ** min(self.refusals, 10), PAUSE_MAX, deadline - now - least)
+        spread = min(backoff(SPREAD_MIN, self.refusals, PAUSE_MAX), deadline - now - least)
         self.refusals += 1
         pause = least + random.uniform(0.0, spread)
         if deadline > self.deadline:

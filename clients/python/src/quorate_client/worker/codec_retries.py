@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import logging
 import time
 from collections.abc import Awaitable, Callable
 from typing import Any
 
 from ..transport.http import decode, encode
+from ..values.backoff import backoff
 from ..values.envelopes import ValueCodec, WrappedCodec
 
 log = logging.getLogger("quorate.worker")
@@ -49,8 +51,7 @@ async def _retried(method: Callable[[Any], Awaitable[Any]], json: Any, seconds: 
     # Each call gets a copy, because a codec may change its argument before it fails.
     text = encode(json)
     end = None
-    pause = PAUSE_MIN_SECONDS
-    while True:
+    for doublings in itertools.count():
         try:
             return await method(decode(text))
         except Exception as error:
@@ -59,5 +60,4 @@ async def _retried(method: Callable[[Any], Awaitable[Any]], json: Any, seconds: 
                 end = time.monotonic() + seconds
             elif time.monotonic() >= end:
                 raise
-        await asyncio.sleep(pause)
-        pause = min(2 * pause, PAUSE_MAX_SECONDS)
+        await asyncio.sleep(backoff(PAUSE_MIN_SECONDS, doublings, PAUSE_MAX_SECONDS))

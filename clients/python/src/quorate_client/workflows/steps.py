@@ -20,6 +20,7 @@ from ..durable.types import Entry
 from ..durable.values import as_data, digest
 from ..tasks.task import Task, TaskApp
 from ..types import Json
+from ..values.backoff import backoff
 from ..values.parameters import Parameters, innermost
 from ..values.spans import seconds
 from .journal import MismatchError
@@ -103,7 +104,7 @@ class Step:
             return None
         first = BACKOFF_MIN if least is None else seconds(least)
         limit = max(BACKOFF_MAX, first) if most is None else seconds(most)
-        return min(first * 2.0 ** min(attempt - 1, 60) * random.uniform(0.5, 1.5), limit)
+        return backoff(first * random.uniform(0.5, 1.5), attempt - 1, limit)
 
 
 def recorded_result(name: str, entry: Entry, parameters: Parameters) -> Any:
