@@ -35,7 +35,7 @@ def running(folder: Path, binary: Path, system: str = DEFAULT) -> Iterator[Nodes
 
 
 def urls(nodes: Nodes) -> str:
-    return ",".join(map(nodes.url, range(nodes.count)))
+    return ",".join(nodes.urls)
 
 
 def counted(nodes: Nodes, load: Callable[[], Figure]) -> Figure:

@@ -16,10 +16,7 @@ def measure(nodes, kills, freeze=False):
     """Yields the index of the owner and the gap in seconds, for each kill."""
     retry_until("stock", lambda: nodes.call(0, "PUT", f"/v1/inventory/{SKU}", {"on_hand": 1_000_000})[0] == 200)
     for _ in range(kills):
-        members = nodes.call(0, "GET", "/admin/v1/members")[1]["data"]
-        names = {m["node"]: m["name"] for m in members}
-        node = retry_until("an owner is known", lambda: nodes.call(0, "GET", f"/admin/v1/entities/stock/{SKU}")[1].get("owner"))
-        owner = int(names[node][1:]) - 1
+        owner = nodes.owner(f"stock/{SKU}")
         other = (owner + 1) % nodes.count
         killed = time.monotonic()
         if freeze:

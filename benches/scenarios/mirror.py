@@ -28,7 +28,7 @@ class Bench:
         self.port = free_ports(1)
         postgres.start(nodes, "postgres", self.port)
         self.to = postgres.url(self.port)
-        self.mirror = [nodes.binary, "mirror", "--url", ",".join(map(nodes.url, range(nodes.count))), "--to", self.to]
+        self.mirror = [nodes.binary, "mirror", "--url", ",".join(nodes.urls), "--to", self.to]
 
     def sql(self, query: str) -> str:
         return postgres.sql(self.port, "-c", query).strip()

@@ -22,7 +22,7 @@ class PythonApp:
 
     def variables(self, nodes: Nodes) -> dict[str, str]:
         # The source of the client takes precedence over the installed copy, which may be older.
-        return {"QUORATE_URL": ",".join(map(nodes.url, range(nodes.count))), "PYTHONPATH": str(self.client / "src")}
+        return {"QUORATE_URL": ",".join(nodes.urls), "PYTHONPATH": str(self.client / "src")}
 
     def start_worker(self, nodes: Nodes, concurrency: int, wrapper: Sequence[str] = ()) -> subprocess.Popen[bytes]:
         """The worker ends with the nodes. `wrapper` is a command that starts it, such as strace."""

@@ -55,8 +55,7 @@ def measure(binary: Path, shape: Shape, plan: Plan, has_feed: bool) -> Figures:
             raise RuntimeError(f"{binary} {shape} failed; the logs of the nodes are in {nodes.folder}") from error
         finally:
             # A drain would wait for shards that no node is left to take.
-            for process in nodes.running:
-                process.kill()
+            nodes.kill_all()
     shutil.rmtree(nodes.folder)
     return Figures(f"{binary} with the feed" if has_feed else str(binary), shape, values)
 

@@ -116,9 +116,7 @@ def new_cluster(binary: Path, settings: list[str], folder: Path) -> Iterator[Clu
         nodes.all_shards_owned()
         yield Cluster(nodes)
     finally:
-        for process in nodes.running:
-            process.kill()
-            process.wait()
+        nodes.kill_all()
         shutil.rmtree(nodes.folder)
 
 

@@ -5,9 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
-import random
 import signal
-import socket
 import subprocess
 import sys
 import time
@@ -18,13 +16,13 @@ from pathlib import Path
 
 import httpx
 import pytest
+from harness.nodes import Nodes
 
 from quorate_client import Quorate, TaskFailedError
 from quorate_client.testing.node import node_in_memory
 
 HERE = Path(__file__).parent
 BINARY = Path(os.environ.get("QUORATE_BIN", HERE.parents[2] / "target/debug/quorate"))
-PORTS = range(25_000, 26_000)
 
 STARTS = {
     "forked": ["-m", "quorate_client.worker.cli"],
@@ -59,25 +57,6 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     items.sort(key=lambda item: "own_cluster" not in getattr(item, "fixturenames", ()))
 
 
-def own_ports() -> range:
-    """Each process of pytest-xdist has its own, because a free port is bound only later."""
-    number = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
-    size = len(PORTS) // int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
-    return PORTS[number * size : (number + 1) * size]
-
-
-def free_ports(count: int) -> int:
-    """The first of several free ports in a row, for TCP and UDP."""
-    firsts = own_ports()[:-count:count]
-    for first in random.sample(firsts, len(firsts)):
-        with contextlib.suppress(OSError), contextlib.ExitStack() as sockets:
-            for port in range(first, first + count):
-                for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
-                    sockets.enter_context(socket.socket(socket.AF_INET, kind)).bind(("127.0.0.1", port))
-            return first
-    raise RuntimeError("no free ports")
-
-
 def wait_until(condition: Callable[[], bool], why: str, timeout: float = 30.0, pause: float = 0.02) -> None:
     deadline = time.monotonic() + timeout
     while not condition():
@@ -108,75 +87,35 @@ def descendants(pid: int) -> list[int]:
     return children + [found for child in children for found in descendants(child)]
 
 
-class Cluster:
-    """Three nodes on this machine."""
-
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        http = free_ports(6)
-        self.urls = [f"http://127.0.0.1:{http + number}" for number in range(3)]
-        command = [
-            BINARY,
-            "dev",
-            "--nodes=3",
-            f"--data-dir={folder}",
-            f"--http=127.0.0.1:{http}",
-            f"--cluster-port={http + 3}",
-        ]
-        # They need not wait for a load balancer before they stop.
-        environment = {**os.environ, "QUORATE__HTTP__DRAIN_DELAY": "0s"}
-        with (folder / "dev.log").open("w") as log:
-            self._process = subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        # A new client for each request would load all root certificates each time.
-        with httpx.Client() as client:
-            wait_until(lambda: self._is_ready(client), f"three nodes are ready; see {folder}")
-
-    def _is_ready(self, client: httpx.Client) -> bool:
-        assert self._process.poll() is None, (self.folder / "dev.log").read_text()
-        try:
-            return all(client.get(f"{url}/readyz").is_success for url in self.urls)
-        except httpx.TransportError:
-            return False
-
-    def owner(self, entity: str) -> int:
-        """The number of the node that owns an entity, such as `task/tsk_mail.1`."""
-        with httpx.Client() as client:
-            node = client.get(f"{self.urls[0]}/admin/v1/entities/{entity}").json()["owner"]
-            members = client.get(f"{self.urls[0]}/admin/v1/members").json()["data"]
-        return int(next(member["name"] for member in members if member["node"] == node).removeprefix("n")) - 1
-
-    def kill(self, number: int) -> None:
-        os.kill(int((self.folder / f"n{number + 1}" / "pid").read_text()), signal.SIGKILL)
-
-    def stop(self) -> None:
-        self._process.terminate()
-        self._process.wait(timeout=60)
+def one_node(folder: Path, *settings: str, ca_file: Path | None = None) -> contextlib.AbstractContextManager[Nodes]:
+    """A ready cluster of one node, with settings of its own."""
+    small = ["cluster.replication_factor=1", "cluster.shards=2"]
+    return Nodes(BINARY, [*small, *settings], folder, count=1, ca_file=ca_file).started()
 
 
-@contextlib.contextmanager
-def started(folder: Path) -> Iterator[Cluster]:
-    cluster = Cluster(folder)
-    try:
-        yield cluster
-    finally:
-        cluster.stop()
+def https_node(folder: Path) -> contextlib.AbstractContextManager[Nodes]:
+    """The same with HTTPS. Its certificate is issued by `ca.crt` in the folder."""
+    for command in (["init"], ["https", "127.0.0.1"]):
+        subprocess.run([BINARY, "certs", *command, f"--dir={folder}"], check=True, capture_output=True)
+    settings = [f"http.tls.certificate_file={folder}/https.crt", f"http.tls.key_file={folder}/https.key"]
+    return one_node(folder, *settings, ca_file=folder / "ca.crt")
 
 
 @pytest.fixture(scope="session")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Shared by all tests that do not kill nodes."""
-    with started(tmp_path_factory.mktemp("cluster")) as cluster:
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nodes]:
+    """Three nodes, shared by all tests that do not kill nodes."""
+    with Nodes(BINARY, folder=tmp_path_factory.mktemp("cluster")).started() as cluster:
         yield cluster
 
 
 @pytest.fixture
-def own_cluster(tmp_path: Path) -> Iterator[Cluster]:
-    with started(tmp_path) as cluster:
+def own_cluster(tmp_path: Path) -> Iterator[Nodes]:
+    with Nodes(BINARY, folder=tmp_path).started() as cluster:
         yield cluster
 
 
 @pytest.fixture
-async def app(cluster: Cluster) -> AsyncIterator[Quorate]:
+async def app(cluster: Nodes) -> AsyncIterator[Quorate]:
     app = Quorate(cluster.urls)
     yield app
     await app.close()
@@ -187,7 +126,7 @@ class WorkerProcess:
     """`quorate-worker` with the tasks of a module in `tests/`."""
 
     def __init__(
-        self, cluster: Cluster, folder: Path, *options: str, module: str = "work", children: str = "forked"
+        self, cluster: Nodes, folder: Path, *options: str, module: str = "work", children: str = "forked"
     ) -> None:
         self.log = folder / f"worker-{time.monotonic_ns()}.log"
         environment = {**os.environ, "QUORATE_URL": ",".join(cluster.urls), "WORK_FOLDER": str(folder)}
@@ -213,7 +152,7 @@ def start_worker(
     """Starts workers of the shared cluster or of another one, and ends them after the test."""
     workers: list[WorkerProcess] = []
 
-    def start(*options: str, of: Cluster | None = None, module: str = "work") -> WorkerProcess:
+    def start(*options: str, of: Nodes | None = None, module: str = "work") -> WorkerProcess:
         cluster = of or request.getfixturevalue("cluster")
         workers.append(WorkerProcess(cluster, tmp_path, *options, module=module, children=children))
         return workers[-1]

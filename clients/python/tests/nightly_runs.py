@@ -12,22 +12,19 @@ import itertools
 import json
 import os
 import random
-import subprocess
 import sys
 import time
 from datetime import datetime
-from pathlib import Path
 
-import httpx
 import pytest
 
-from conftest import descendants, is_alive, wait_until
+from conftest import descendants, wait_until
 from histories import Append, Read, violations
 from quorate_client import NodesUnreachableError, NotFoundError, OutcomeUnknownError, UnavailableError
 
 WORKFLOWS = int(os.environ.get("WORKFLOWS", "2000"))
 ROUNDS = min(10, max(1, WORKFLOWS // 20))
-PATIENCE = 600
+TIMEOUT = 600
 CALLERS, LOGS = 6, 2
 """In each round, so many clients call so many actors."""
 STEPS = {"order": ["work:1", "work:2", "work:3"], "cube": ["work:1"]}
@@ -40,49 +37,30 @@ class Faults:
     def __init__(self, cluster, start_worker):
         self._cluster = cluster
         self._start = lambda: start_worker("--concurrency=32", "--lease=5s", of=cluster, module="runs_under_faults")
-        self._workers, self._nodes = [], []
+        self._workers = []
 
     def start_workers(self, count):
         self._workers += [self._start() for _ in range(count)]
 
     def strike(self, trap, entity):
-        """Kills the worker of the step in the trap, and the entity's owner. Returns the arguments of `restart`."""
-        wait_until(trap.is_symlink, "a step is in the trap", PATIENCE)
+        """Kills the worker of the step in the trap, and the entity's owner. Returns the index of that node."""
+        wait_until(trap.is_symlink, "a step is in the trap", TIMEOUT)
         pid, owner = int(os.readlink(trap)), self._cluster.owner(entity)
-        node = Path("/proc", (self._cluster.folder / f"n{owner + 1}/pid").read_text().strip())
-        command = (node / "cmdline").read_text().split("\0")[:-1]
         (worker,) = (one for one in self._workers if pid in (one.process.pid, *descendants(one.process.pid)))
         worker.process.kill()
-        self._cluster.kill(owner)
+        self._cluster.end_node(owner)
         worker.process.wait()
         self._workers.remove(worker)
         self.start_workers(1)
-        wait_until(lambda: not is_alive(int(node.name)), "the node has ended")
-        return owner, command
+        return owner
 
-    def restart(self, owner, command):
-        with (self._cluster.folder / f"n{owner + 1}/log").open("a") as log:
-            environment = {**os.environ, "QUORATE__HTTP__DRAIN_DELAY": "0s"}
-            self._nodes.append(
-                subprocess.Popen(command, env=environment, stdin=subprocess.PIPE, stdout=log, stderr=log)
-            )
-        (self._cluster.folder / f"n{owner + 1}/pid").write_text(str(self._nodes[-1].pid))
-        wait_until(lambda: is_ready(self._cluster.urls[owner]), "the node is back", PATIENCE)
-
-    def close(self):
-        for node in self._nodes:
-            node.kill()
-            node.communicate()
-
-
-def is_ready(url):
-    with contextlib.suppress(httpx.TransportError):
-        return httpx.get(f"{url}/readyz").is_success
-    return False
+    def restart(self, owner):
+        self._cluster.start_node(owner)
+        self._cluster.ready(owner, seconds=TIMEOUT)
 
 
 async def until(condition, why):
-    await asyncio.to_thread(wait_until, condition, why, PATIENCE)
+    await asyncio.to_thread(wait_until, condition, why, TIMEOUT)
 
 
 async def for_each(function, items):
@@ -123,15 +101,15 @@ class Trial:
         async def finish(one):
             run = self.code.order.handle(str(one))
             await run.signal("number", one + 2)
-            self.results[one] = await run.get(timeout=PATIENCE)
+            self.results[one] = await run.get(timeout=TIMEOUT)
 
         callers = asyncio.gather(*(self._call(logs[at % LOGS], over) for at in range(CALLERS)))
         try:
             await self._appends_to(logs, callers)
             strike = asyncio.to_thread(self.faults.strike, self.code.FOLDER / trap, entities[number % len(entities)])
-            _, killed = await asyncio.gather(for_each(start, numbers), strike)
+            _, owner = await asyncio.gather(for_each(start, numbers), strike)
             await self._appends_to(logs, callers)
-            await asyncio.gather(for_each(finish, numbers), asyncio.to_thread(self.faults.restart, *killed))
+            await asyncio.gather(for_each(finish, numbers), asyncio.to_thread(self.faults.restart, owner))
         finally:
             over.set()
             await callers
@@ -222,9 +200,8 @@ async def trial(own_cluster, start_worker, tmp_path, monkeypatch):
     monkeypatch.setenv("QUORATE_URL", ",".join(own_cluster.urls))
     monkeypatch.setenv("WORK_FOLDER", str(tmp_path))
     code = importlib.import_module("runs_under_faults")
-    with contextlib.closing(Faults(own_cluster, start_worker)) as faults:
-        yield Trial(code, faults)
-        await code.app.close()
+    yield Trial(code, Faults(own_cluster, start_worker))
+    await code.app.close()
     del sys.modules[code.__name__]
 
 

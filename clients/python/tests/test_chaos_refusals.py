@@ -7,7 +7,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-from conftest import BINARY, free_ports
+from harness.ports import free_ports
+
+from conftest import BINARY
 
 LOAD = Path(__file__).with_name("refused_load.py")
 

@@ -7,8 +7,10 @@ import subprocess
 import sys
 from pathlib import Path
 
+from harness.ports import free_ports
+
 import browser
-from conftest import descendants, free_ports, wait_until
+from conftest import descendants, wait_until
 
 EXAMPLE = Path(__file__).parents[3] / "examples/python-chat"
 DRAFT = "".join(f"Point {number} about quorums deserves a sentence of its own. " for number in range(1, 13))
@@ -48,7 +50,7 @@ def test_the_page_ends_with_the_right_text_although_a_worker_and_a_node_are_kill
         with worker("first.log"):
             page.evaluate("element('ask').requestSubmit()")
             page.wait_for("#text", "Point 2 ")
-        own_cluster.kill(own_cluster.owner(f"run/w:answer:{page.evaluate('location.hash.slice(1)')}"))
+        own_cluster.end_node(own_cluster.owner(f"run/w:answer:{page.evaluate('location.hash.slice(1)')}"))
         half = page.text("#text")
         assert (DRAFT.startswith(half), len(half) < len(DRAFT)) == (True, True), half
 

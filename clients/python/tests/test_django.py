@@ -9,8 +9,9 @@ from pathlib import Path
 
 import httpx
 import pytest
+from harness.ports import free_ports
 
-from conftest import descendants, free_ports, wait_until
+from conftest import descendants, wait_until
 from quorate_client import Quorate
 from quorate_client.tasks.ids import new_key_and_id
 from quorate_client.testing.node import node_in_memory

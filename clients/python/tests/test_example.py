@@ -8,8 +8,9 @@ from pathlib import Path
 
 import httpx
 import pytest
+from harness.ports import free_ports
 
-from conftest import BINARY, free_ports, wait_until
+from conftest import BINARY, wait_until
 
 EXAMPLE = Path(__file__).parents[3] / "examples/python-shop"
 

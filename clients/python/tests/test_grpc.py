@@ -20,8 +20,7 @@ import httpx
 import pytest
 from google.protobuf.duration_pb2 import Duration
 from grpc_tools import protoc
-
-from conftest import Cluster
+from harness.nodes import Nodes
 
 ROOT = Path(__file__).parents[3]
 
@@ -48,7 +47,7 @@ def generated(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SimpleNamesp
 
 
 @pytest.fixture
-def channel(cluster: Cluster) -> Iterator[grpc.Channel]:
+def channel(cluster: Nodes) -> Iterator[grpc.Channel]:
     with grpc.insecure_channel(cluster.urls[0].removeprefix("http://")) as channel:
         yield channel
 
@@ -57,7 +56,7 @@ def code_of(error: pytest.ExceptionInfo[grpc.RpcError]) -> tuple[grpc.StatusCode
     return error.value.code(), dict(error.value.trailing_metadata())["x-error-code"]
 
 
-def test_the_example_in_the_documentation_is_true(cluster: Cluster, generated: SimpleNamespace) -> None:
+def test_the_example_in_the_documentation_is_true(cluster: Nodes, generated: SimpleNamespace) -> None:
     document = (ROOT / "docs/reference/http.md").read_text()
     example, expected = re.findall(r"```(?:python|text)\n(.*?)```", document, re.DOTALL)
     printed = io.StringIO()
@@ -196,7 +195,7 @@ def test_documents_change_only_at_the_expected_version(channel: grpc.Channel, ge
 
 
 def test_an_order_is_placed_once_for_each_key(
-    cluster: Cluster, channel: grpc.Channel, generated: SimpleNamespace
+    cluster: Nodes, channel: grpc.Channel, generated: SimpleNamespace
 ) -> None:
     pb, orders = generated.orders_pb2, generated.orders_pb2_grpc.OrderServiceStub(channel)
     httpx.put(f"{cluster.urls[1]}/v1/inventory/grpc-mug", json={"on_hand": 10}).raise_for_status()
@@ -229,7 +228,7 @@ def test_an_order_is_placed_once_for_each_key(
 
 
 def test_lines_are_cancelled_and_returned_with_their_own_tax(
-    cluster: Cluster, channel: grpc.Channel, generated: SimpleNamespace
+    cluster: Nodes, channel: grpc.Channel, generated: SimpleNamespace
 ) -> None:
     pb, orders = generated.orders_pb2, generated.orders_pb2_grpc.OrderServiceStub(channel)
     httpx.put(f"{cluster.urls[1]}/v1/inventory/grpc-book", json={"on_hand": 10}).raise_for_status()

@@ -12,9 +12,10 @@ from grpc_health.v1.health_pb2 import HealthCheckRequest
 from grpc_health.v1.health_pb2 import HealthCheckResponse as Health
 from grpc_health.v1.health_pb2_grpc import HealthStub
 from grpc_reflection.v1alpha.reflection_pb2 import ServerReflectionRequest, ServerReflectionResponse
+from harness.nodes import Nodes
 
-from conftest import Cluster, wait_until
-from single_node import Method, node
+from conftest import BINARY, one_node, wait_until
+from reflected import Method
 
 SERVICES = [f"quorate.v1.{name}Service" for name in ("Task", "Document", "Order")]
 VERSIONS = ["v1", "v1alpha"]
@@ -22,7 +23,7 @@ LIST = ServerReflectionRequest(list_services="")
 
 
 @pytest.fixture
-def channel(cluster: Cluster) -> Iterator[grpc.Channel]:
+def channel(cluster: Nodes) -> Iterator[grpc.Channel]:
     with grpc.insecure_channel(cluster.urls[0].removeprefix("http://")) as channel:
         yield channel
 
@@ -49,14 +50,17 @@ def test_a_ready_node_serves_each_service_and_knows_no_other(channel: grpc.Chann
 
 
 def test_a_node_that_waits_for_its_seeds_is_not_serving(tmp_path: Path) -> None:
-    secret = "cluster.secret=a-secret-for-this-test"
-    with node(tmp_path, secret, lacks_a_seed=True) as waiting, grpc.insecure_channel(waiting.address) as channel:
+    settings = ["cluster.secret=a-secret-for-this-test", "http.drain_delay=0s"]
+    with Nodes(BINARY, settings, tmp_path, count=2) as waiting, grpc.insecure_channel(waiting.address(0)) as channel:
+        waiting.start_node(0)
+        waiting.ready(0, "/livez")
         assert check(channel) == next(watch(channel)).status == Health.NOT_SERVING
 
 
 def test_a_node_that_drains_is_not_serving_and_open_streams_do_not_delay_its_stop(tmp_path: Path) -> None:
     settings = ["http.drain_delay=1h", "http.drain_timeout=1h", "http.body_read_timeout=1h"]
-    with node(tmp_path, *settings) as stopping, grpc.insecure_channel(stopping.address) as channel:
+    with one_node(tmp_path, *settings) as stopping, grpc.insecure_channel(stopping.address(0)) as channel:
+        process = stopping.processes[0]
         requests: queue.Queue[ServerReflectionRequest | None] = queue.Queue()
         requests.put(LIST)
         reflected = reflection(channel, "v1")(iter(requests.get, None), timeout=120)
@@ -65,13 +69,13 @@ def test_a_node_that_drains_is_not_serving_and_open_streams_do_not_delay_its_sto
             assert (next(known).status, next(unknown).status) == (Health.SERVING, Health.SERVICE_UNKNOWN)
             assert next(reflected).list_services_response.service
 
-            stopping.process.terminate()
+            process.terminate()
             assert next(known).status == check(channel) == Health.NOT_SERVING
             assert all(call.is_active() for call in (known, unknown, reflected))
             # The second signal ends `drain_delay`.
-            stopping.process.terminate()
-            wait_until(lambda: stopping.process.poll() is not None, "the node has stopped")
-            assert (stopping.process.returncode, list(known), list(unknown)) == (0, [], [])
+            process.terminate()
+            wait_until(lambda: process.poll() is not None, "the node has stopped")
+            assert (process.returncode, list(known), list(unknown)) == (0, [], [])
         finally:
             requests.put(None)
 
@@ -92,7 +96,7 @@ def test_reflection_needs_a_token_and_health_needs_none(tmp_path: Path) -> None:
     token = "0123456789abcdef" * 4
     (tmp_path / "token").write_text(token)
     tokens = f"http.tokens=tool:read:{tmp_path}/token"
-    with node(tmp_path, tokens) as guarded, grpc.insecure_channel(guarded.address) as channel:
+    with one_node(tmp_path, tokens) as guarded, grpc.insecure_channel(guarded.address(0)) as channel:
         assert check(channel) == next(watch(channel)).status == Health.SERVING
         for version in VERSIONS:
             with pytest.raises(grpc.RpcError) as error:

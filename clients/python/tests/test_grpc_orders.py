@@ -11,9 +11,10 @@ import httpx
 import pytest
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.json_format import ParseDict
+from harness.nodes import Nodes
 
-from conftest import Cluster, wait_until
-from single_node import Method
+from conftest import wait_until
+from reflected import Method
 
 WAIT = {"seconds": 20}
 CARD = {"payment_method": "pm_card_ok"}
@@ -66,7 +67,7 @@ class Shop:
 
 
 @pytest.fixture
-def shop(cluster: Cluster) -> Iterator[Shop]:
+def shop(cluster: Nodes) -> Iterator[Shop]:
     url = cluster.urls[0]
     with grpc.insecure_channel(url.removeprefix("http://")) as channel, httpx.Client(base_url=url) as http:
         yield Shop(channel, http)

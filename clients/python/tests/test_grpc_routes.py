@@ -13,8 +13,7 @@ import pytest
 from google.protobuf.descriptor import Descriptor, EnumDescriptor
 from google.protobuf.descriptor_pool import DescriptorPool
 from grpc_reflection.v1alpha.proto_reflection_descriptor_database import ProtoReflectionDescriptorDatabase
-
-from conftest import Cluster
+from harness.nodes import Nodes
 
 Json = dict[str, Any]
 
@@ -37,12 +36,12 @@ HTTP_ONLY = {
 
 
 @pytest.fixture
-def openapi(cluster: Cluster) -> Json:
+def openapi(cluster: Nodes) -> Json:
     return httpx.get(f"{cluster.urls[0]}/openapi.json").raise_for_status().json()
 
 
 @pytest.fixture
-def pool(cluster: Cluster) -> Iterator[DescriptorPool]:
+def pool(cluster: Nodes) -> Iterator[DescriptorPool]:
     with grpc.insecure_channel(cluster.urls[0].removeprefix("http://")) as channel:
         yield DescriptorPool(ProtoReflectionDescriptorDatabase(channel))
 

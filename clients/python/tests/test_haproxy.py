@@ -7,7 +7,6 @@ import json
 import os
 import re
 import shutil
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -16,24 +15,33 @@ import httpx
 import pytest
 from grpc_health.v1.health_pb2 import HealthCheckRequest, HealthCheckResponse
 from grpc_health.v1.health_pb2_grpc import HealthStub
+from harness.ports import free_ports
+from harness.processes import Servers
+from harness.waiting import wait_until
 
-from conftest import BINARY, free_ports
-from single_node import Method, Node, node, running, wait_until_served
+from conftest import https_node, one_node
+from reflected import Method
 
 SHIPPED = (Path(__file__).parents[3] / "cluster-config/haproxy.cfg").read_text()
 KEY = [("idempotency-key", "k1")]
 
 
 @contextlib.contextmanager
-def haproxy(folder: Path, behind: Node, config: str = SHIPPED, **variables: str) -> Iterator[str]:
-    """Yields HAProxy's address. The one node stands for all three."""
+def haproxy(folder: Path, behind: str, config: str = SHIPPED, **variables: str) -> Iterator[str]:
+    """Yields HAProxy's address. The node at the address `behind` stands for all three."""
     program = shutil.which("haproxy", path=f"{os.environ['PATH']}:/usr/sbin")
     assert program, "this test needs haproxy (Debian: apt-get install haproxy)"
     address, log = f"127.0.0.1:{free_ports(1)}", folder / "haproxy.log"
     (folder / "haproxy.cfg").write_text(config)
-    variables |= {"LISTEN": address, "N1": behind.address, "N2": behind.address, "N3": behind.address}
-    with running([program, "-db", "-f", folder / "haproxy.cfg"], log, variables) as process:
-        wait_until_served(f"http://{address}/readyz", process, log)
+    variables |= {"LISTEN": address, "N1": behind, "N2": behind, "N3": behind}
+    with Servers(folder, variables) as servers, httpx.Client(base_url=f"http://{address}") as client:
+        process = servers.start("haproxy", program, "-db", "-f", folder / "haproxy.cfg")
+
+        def is_served() -> bool:
+            assert process.poll() is None, log.read_text()
+            return client.get("/readyz").is_success
+
+        wait_until(f"HAProxy answers; see {log}", is_served, 30, pause=0.02, ignored=(httpx.TransportError,))
         yield address
 
 
@@ -52,17 +60,13 @@ def assert_calls_have_their_status(address: str) -> None:
 
 
 def test_calls_have_their_status(tmp_path: Path) -> None:
-    with node(tmp_path) as behind, haproxy(tmp_path, behind) as address:
+    with one_node(tmp_path) as behind, haproxy(tmp_path, behind.address(0)) as address:
         assert_calls_have_their_status(address)
 
 
 def test_calls_have_their_status_if_nodes_use_https(tmp_path: Path) -> None:
-    certs = tmp_path / "certs"
-    for arguments in (["init"], ["https", "127.0.0.1"]):
-        subprocess.run([BINARY, "certs", *arguments, "--dir", certs], check=True, capture_output=True)
-    settings = [f"http.tls.certificate_file={certs}/https.crt", f"http.tls.key_file={certs}/https.key"]
-    tls = f"ssl verify required ca-file {certs}/ca.crt"
-    with node(tmp_path, *settings, ca_file=certs / "ca.crt") as behind, haproxy(tmp_path, behind, TLS=tls) as address:
+    tls = f"ssl verify required ca-file {tmp_path}/ca.crt"
+    with https_node(tmp_path) as behind, haproxy(tmp_path, behind.address(0), TLS=tls) as address:
         assert_calls_have_their_status(address)
 
 
@@ -70,14 +74,14 @@ def test_a_write_without_a_key_is_neither_repeated_nor_called_refused_when_its_n
     # With one thread, HAProxy passes calls on in the order of their arrival.
     config = SHIPPED.replace("\nglobal\n", "\nglobal\n    nbthread 1\n")
     with (
-        node(tmp_path) as behind,
-        haproxy(tmp_path, behind, config) as address,
+        one_node(tmp_path) as behind,
+        haproxy(tmp_path, behind.address(0), config) as address,
         grpc.insecure_channel(address) as channel,
     ):
         lease = Method(channel, "TaskService/LeaseTasks").future(queue="idle", wait={"seconds": 60})
         # After this answer, the node has the lease request, too.
         Method(channel, "TaskService/EnqueueTask")(queue="mail", payload="1")
-        behind.process.kill()
+        behind.end_node(0)
         error = lease.exception()
     # A second attempt would find no node and end in 503. REFUSED_STREAM would make clients repeat the call.
     assert isinstance(error, grpc.RpcError)
@@ -85,17 +89,16 @@ def test_a_write_without_a_key_is_neither_repeated_nor_called_refused_when_its_n
 
 
 def test_a_call_with_a_key_has_an_unknown_outcome_if_its_node_dies_and_the_next_refuses_it(tmp_path: Path) -> None:
-    (tmp_path / "other").mkdir()
     (tmp_path / "token").write_text("0123456789abcdef" * 4)
     # With one thread, HAProxy passes calls on in the order of their arrival.
     config = SHIPPED.replace("\nglobal\n", "\nglobal\n    nbthread 1\n")
-    with node(tmp_path) as behind, node(tmp_path / "other", f"http.tokens=tool:read:{tmp_path}/token") as guarded:
-        config = re.sub(r'"\$\{N[23]-.*?"', guarded.address, config).replace("balance leastconn", "balance first")
-        with haproxy(tmp_path, behind, config) as address, grpc.insecure_channel(address) as channel:
+    with one_node(tmp_path) as behind, one_node(tmp_path, f"http.tokens=tool:read:{tmp_path}/token") as guarded:
+        config = re.sub(r'"\$\{N[23]-.*?"', guarded.address(0), config).replace("balance leastconn", "balance first")
+        with haproxy(tmp_path, behind.address(0), config) as address, grpc.insecure_channel(address) as channel:
             lease = Method(channel, "TaskService/LeaseTasks").future(KEY, queue="idle", wait={"seconds": 60})
             # After this answer, the node has the lease request, too.
             Method(channel, "TaskService/EnqueueTask")(queue="mail", payload="1")
-            behind.process.kill()
+            behind.end_node(0)
             error = lease.exception()
     assert isinstance(error, grpc.RpcError)
     assert error.code() == grpc.StatusCode.DEADLINE_EXCEEDED
@@ -106,8 +109,8 @@ def test_a_call_with_a_key_has_an_unknown_outcome_if_its_node_dies_and_the_next_
 def test_a_watch_of_the_health_outlasts_the_timeouts(tmp_path: Path) -> None:
     assert SHIPPED.count(" 90s\n") == 2
     with (
-        node(tmp_path) as behind,
-        haproxy(tmp_path, behind, SHIPPED.replace(" 90s\n", " 2s\n")) as address,
+        one_node(tmp_path) as behind,
+        haproxy(tmp_path, behind.address(0), SHIPPED.replace(" 90s\n", " 2s\n")) as address,
         grpc.insecure_channel(address) as channel,
     ):
         watch = HealthStub(channel).Watch(HealthCheckRequest(), timeout=60)
@@ -117,5 +120,5 @@ def test_a_watch_of_the_health_outlasts_the_timeouts(tmp_path: Path) -> None:
                 httpx.post(f"http://{address}/v1/queues/idle/lease", json={"wait": "60s"}, timeout=30).status_code
                 == 504
             )
-        behind.process.terminate()
+        behind.processes[0].terminate()
         assert next(watch).status == HealthCheckResponse.NOT_SERVING

@@ -30,7 +30,7 @@ def test_all_tasks_succeed_when_a_worker_and_the_owner_of_their_queue_die(own_cl
     wait_until(lambda: len(runs()) > TASKS // 10, "a tenth is done", timeout=120, pause=PAUSE)
     workers[0].process.kill()
     wait_until(lambda: len(runs()) > TASKS // 4, "a quarter is done", timeout=120, pause=PAUSE)
-    own_cluster.kill(own_cluster.owner(f"task/{sent[0].id}"))
+    own_cluster.end_node(own_cluster.owner(f"task/{sent[0].id}"))
     wait_until(lambda: len(runs()) == TASKS, "all have run", timeout=120, pause=PAUSE)
     results = {}
 

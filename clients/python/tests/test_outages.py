@@ -8,10 +8,9 @@ import uuid
 
 import pytest
 
-from conftest import wait_until
+from conftest import one_node, wait_until
 from quorate_client import Quorate
 from quorate_client.worker import Worker
-from single_node import node
 
 LEASE = 3.0
 
@@ -35,8 +34,8 @@ async def outcome(app, result):
 
 @pytest.mark.parametrize("outage", ["restart", "freeze"])
 async def test_an_outage_longer_than_the_lease_costs_no_task_an_attempt(tmp_path, outage):
-    with node(tmp_path) as first, contextlib.ExitStack() as later:
-        app, starts = Quorate(f"http://{first.address}", timeout=2.0), asyncio.Queue()
+    with one_node(tmp_path) as nodes:
+        app, starts = Quorate(nodes.urls, timeout=2.0), asyncio.Queue()
         is_down, is_up, is_stopped = asyncio.Event(), asyncio.Event(), asyncio.Event()
 
         @app.task(retries=0)
@@ -61,14 +60,14 @@ async def test_an_outage_longer_than_the_lease_costs_no_task_an_attempt(tmp_path
             results = [await task.delay() for task in (ends_meanwhile, has_no_successor, starts_again)]
             for _ in results:
                 await asyncio.wait_for(starts.get(), 30)
-            first.process.send_signal(signal.SIGKILL if outage == "restart" else signal.SIGSTOP)
+            nodes.processes[0].send_signal(signal.SIGKILL if outage == "restart" else signal.SIGSTOP)
             is_down.set()
             await asyncio.wait_for(is_stopped.wait(), 30)
             await asyncio.sleep(LEASE)  # The outage outlasts every lease.
             if outage == "restart":
-                await asyncio.to_thread(later.enter_context, first.again())
+                await asyncio.to_thread(nodes.start_all)
             else:
-                first.process.send_signal(signal.SIGCONT)
+                nodes.processes[0].send_signal(signal.SIGCONT)
             assert await asyncio.wait_for(starts.get(), 60) == "starts_again"
             is_up.set()
             app.caller.timeout = 60.0
@@ -77,18 +76,18 @@ async def test_an_outage_longer_than_the_lease_costs_no_task_an_attempt(tmp_path
 
 
 async def test_a_worker_with_a_schedule_waits_for_its_cluster(tmp_path, caplog):
-    with node(tmp_path) as first:
-        app, has_run = Quorate(f"http://{first.address}", timeout=0.5), asyncio.Event()
+    with one_node(tmp_path) as nodes:
+        app, has_run = Quorate(nodes.urls, timeout=0.5), asyncio.Event()
 
         @app.every("1s")
         async def tick():
             has_run.set()
 
-        first.process.kill()
+        nodes.end_node(0)
         async with serving(app):
             await asyncio.to_thread(wait_until, lambda: "waits for the cluster" in caplog.text, "the worker warns")
-            with first.again():
-                await asyncio.wait_for(has_run.wait(), 60)
+            nodes.start_all()
+            await asyncio.wait_for(has_run.wait(), 60)
 
 
 async def test_a_worker_that_is_cut_off_stops_before_its_successor_starts(cluster):

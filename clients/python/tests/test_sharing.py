@@ -1,8 +1,10 @@
 """Programs that count on one process keep working with a worker that has several."""
 
+from harness.ports import free_ports
+
 import library_objects
 import sharing
-from conftest import free_ports, on
+from conftest import on
 from quorate_client.worker.sharing import shared_variables, variables_of
 
 

@@ -74,7 +74,7 @@ def test_every_healthy_task_succeeds_and_resources_stay_bounded(own_cluster, sta
         victim.process.kill()
         victim.process.wait()
         if number == ROUNDS // 2:
-            own_cluster.kill(own_cluster.owner(f"task/{healthy[0].id}"))
+            own_cluster.end_node(own_cluster.owner(f"task/{healthy[0].id}"))
         for result in healthy + bad:
             wait_until(lambda: measured(result.ready()), f"{result.id} has ended", 180)  # noqa: B023
         for result in healthy:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import dataclasses
 import http.server
 import json
 import re
@@ -21,8 +20,10 @@ from typing import Any
 
 import httpx
 import pytest
+from harness.nodes import Nodes
+from harness.ports import free_ports
 
-from conftest import BINARY, free_ports
+from conftest import BINARY, one_node
 from quorate_client import (
     ConflictError,
     NodesUnreachableError,
@@ -33,7 +34,6 @@ from quorate_client import (
 from quorate_client.tasks.unanswered import Unanswered
 from quorate_client.transport import direct
 from quorate_client.transport.batches import ITEMS_MAX
-from single_node import Node, node
 from test_haproxy import SHIPPED, haproxy
 
 PASS, LOSE, LOSE_AND_STOP = "pass", "lose", "lose and stop"
@@ -49,7 +49,7 @@ Step = str | tuple[int, str | None]
 class Relay(http.server.ThreadingHTTPServer):
     """Treats each request to `/v1/` as the next of `steps` says. The last step stays."""
 
-    def __init__(self, behind: Node, client: httpx.Client) -> None:
+    def __init__(self, behind: Nodes, client: httpx.Client) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
         self.behind = behind
         self.client = client
@@ -75,7 +75,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if step in (PASS, LOSE, LOSE_AND_STOP, LATE, BROKEN, FAILED):
             headers = {name: self.headers[name] for name in ("content-type", "idempotency-key", "if-match")}
             headers = {name: value for name, value in headers.items() if value}
-            url = f"http://{self.server.behind.address}{self.path}"
+            url = self.server.behind.url(0) + self.path
             answer = self.server.client.request(self.command, url, content=body, headers=headers)
         if step == PASS:
             self.server.was_replayed = "idempotent-replayed" in answer.headers
@@ -104,8 +104,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 @pytest.fixture(scope="module")
-def behind(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    with node(tmp_path_factory.mktemp("node")) as started:
+def behind(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nodes]:
+    with one_node(tmp_path_factory.mktemp("node")) as started:
         yield started
 
 
@@ -116,7 +116,7 @@ def client() -> Iterator[httpx.Client]:
 
 
 @pytest.fixture
-def relay(behind: Node, client: httpx.Client) -> Iterator[Relay]:
+def relay(behind: Nodes, client: httpx.Client) -> Iterator[Relay]:
     with Relay(behind, client) as relay:
         threading.Thread(target=relay.serve_forever, args=(0.01,)).start()
         yield relay
@@ -124,9 +124,9 @@ def relay(behind: Node, client: httpx.Client) -> Iterator[Relay]:
 
 
 @pytest.fixture
-def real(behind: Node) -> Iterator[Any]:
+def real(behind: Nodes) -> Iterator[Any]:
     """The blocking calls, straight to the node."""
-    app = Quorate(f"http://{behind.address}")
+    app = Quorate(behind.urls)
     yield app.sync
     app.sync.close()
 
@@ -357,7 +357,7 @@ def test_keys_repeat_a_start_a_signal_and_a_question_once(relay, app, name):
 def balancer(tmp_path: Path, relay: Relay) -> Iterator[str]:
     # The relay is slower than a node, and must not fail a check on a busy machine.
     config = SHIPPED.replace("timeout check 1s", "timeout check 30s").replace("inter 500ms", "inter 30s")
-    with haproxy(tmp_path, dataclasses.replace(relay.behind, address=relay.address), config) as address:
+    with haproxy(tmp_path, relay.address, config) as address:
         yield address
 
 

@@ -10,12 +10,12 @@ from pathlib import Path
 from typing import Any
 
 import requests
+from harness.nodes import Nodes
 from harness.waiting import wait_until
 
 Json = dict[str, Any]
 
 BINARY = os.environ["QUORATE_BIN"]
-NODES = [f"http://127.0.0.1:{port}" for port in (8080, 8081, 8082)]
 STRIPE = "http://127.0.0.1:8420"
 API_KEY = "sk_test_12345"
 WEBHOOK_SECRET = "whsec_12345"
@@ -50,8 +50,7 @@ class Shop:
     """A cluster. A request is repeated under its key, on the next node, until one answers it."""
 
     directory: Path
-    pids: list[int]
-    nodes: list[str]
+    nodes: Nodes
 
     def send(self, method: str, path: str, body: Json | str | None = None, key: str | None = None) -> Json:
         kind = "text/csv" if isinstance(body, str) else "application/json"
@@ -61,7 +60,7 @@ class Shop:
         turns = iter(range(first, first + 1_000_000))
 
         def once() -> list[requests.Response]:
-            url = self.nodes[next(turns) % len(self.nodes)] + path
+            url = self.nodes.url(next(turns) % self.nodes.count) + path
             response = requests.request(method, url, data=data, headers=headers, timeout=15)
             return [] if response.status_code in (429, 503, 504) else [response]
 
@@ -92,11 +91,11 @@ class Shop:
 
     def run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Runs a command of `quorate` against the first node."""
-        command = [BINARY, *arguments, "--url", self.nodes[0]]
+        command = [BINARY, *arguments, "--url", self.nodes.url(0)]
         return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
 
     def requests_to_stripe(self) -> list[Json]:
         return [json.loads(line) for line in (self.directory / "requests").read_text().splitlines()]
 
     def logs(self) -> str:
-        return "".join(log.read_text() for log in self.directory.glob("data/n*/log"))
+        return "".join(map(self.nodes.log, range(self.nodes.count)))

@@ -1,7 +1,6 @@
-"""Starts localstripe and nodes for each module. They use fixed ports, in the network that `run` creates."""
+"""Starts localstripe and nodes for each module. They run in the network that `run` creates."""
 
 import os
-import re
 import socket
 import sys
 from collections.abc import Iterator
@@ -9,10 +8,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-import requests
-from harness.processes import started
+from harness.nodes import Nodes
+from harness.processes import Servers
 
-from clients import API_KEY, BINARY, NODES, STRIPE, WEBHOOK_SECRET, Shop, stripe, wait
+from clients import API_KEY, BINARY, STRIPE, WEBHOOK_SECRET, Shop, stripe, wait
 
 SETTINGS = {
     "QUORATE__GATEWAY__KIND": "stripe",
@@ -24,23 +23,10 @@ SETTINGS = {
 
 
 @contextmanager
-def running(command: list[str], output: Path) -> Iterator[None]:
-    with output.open("w") as file, started(command, os.environ | SETTINGS, stdout=file, stderr=file):
-        yield
-
-
-@contextmanager
-def cluster(directory: Path, name: str, nodes: list[str]) -> Iterator[Shop]:
-    """Runs these nodes, with their data in the folder `name`."""
-    log = directory / f"{name}.log"
-    with running([BINARY, "dev", "--nodes", str(len(nodes)), "--data-dir", str(directory / name)], log):
-        wait("the nodes are ready", lambda: all(requests.get(f"{node}/readyz", timeout=5).ok for node in nodes))
-
-        def pids() -> list[int]:
-            found = re.findall(r"pid (\d+)", log.read_text(), re.IGNORECASE)
-            return [int(pid) for pid in found] if len(found) == len(nodes) else []
-
-        yield Shop(directory, wait("the nodes' processes are named", pids), nodes)
+def cluster(directory: Path, count: int) -> Iterator[Shop]:
+    """Runs a new cluster of so many nodes."""
+    with Nodes(BINARY, folder=directory, count=count, environment=os.environ | SETTINGS).started() as nodes:
+        yield Shop(directory, nodes)
 
 
 @pytest.fixture(scope="module")
@@ -49,14 +35,15 @@ def directory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     routes = Path("/proc/net/route").read_text().splitlines()[1:]
     assert not routes, f"localstripe must not listen on {socket.if_nameindex()}: use tests/api/stripe/run"
     directory = tmp_path_factory.mktemp("shop")
-    recording = [sys.executable, str(Path(__file__).with_name("recording.py")), str(directory / "requests")]
-    with running([*recording, "--from-scratch"], directory / "localstripe.log"):
+    recording = Path(__file__).with_name("recording.py")
+    with Servers(directory) as servers:
+        servers.start("localstripe", sys.executable, recording, directory / "requests", "--from-scratch", env=SETTINGS)
         wait("localstripe listens", lambda: stripe("GET", "/v1/payment_intents"))
         yield directory
 
 
 @pytest.fixture(scope="module")
 def shop(directory: Path) -> Iterator[Shop]:
-    stripe("POST", "/_config/webhooks/shop", url=f"{NODES[0]}/v1/gateway/stripe", secret=WEBHOOK_SECRET)
-    with cluster(directory, "data", NODES) as shop:
+    with cluster(directory, 3) as shop:
+        stripe("POST", "/_config/webhooks/shop", url=f"{shop.nodes.url(0)}/v1/gateway/stripe", secret=WEBHOOK_SECRET)
         yield shop

@@ -12,7 +12,7 @@ import requests
 import stripe as official
 from typing_extensions import get_type_hints
 
-from clients import API_KEY, NODES, Json, Shop, card, refunded_at_stripe, stripe, wait
+from clients import API_KEY, Json, Shop, card, refunded_at_stripe, stripe, wait
 
 GOOD = "4242424242424242"
 NEEDS_CONFIRMATION = "4000002500003155"
@@ -130,9 +130,9 @@ def test_refused_parameter_alerts_the_operator_and_declines_nothing(shop: Shop) 
     assert "400" in shop.reaches(path, "unknown")["reason"]
     wait("the error is logged", lambda: re.search("ERROR.*a payment needs an operator", shop.logs()))
     assert "Unexpected return_url" in shop.logs() and API_KEY not in shop.logs()
-    metrics = "".join(requests.get(f"{node}/metrics", timeout=5).text for node in NODES)
+    metrics = "".join(requests.get(f"{node}/metrics", timeout=5).text for node in shop.nodes.urls)
     counts = [int(count) for count in re.findall(r"^quorate_gateway_errors_total (\d+)", metrics, re.MULTILINE)]
-    assert len(counts) == len(NODES) and sum(counts) > 0
+    assert len(counts) == shop.nodes.count and sum(counts) > 0
 
 
 def test_every_parameter_has_its_type_in_the_official_package(shop: Shop) -> None:

@@ -4,7 +4,7 @@ import json
 import re
 from pathlib import Path
 
-from clients import NODES, Json, Shop, refunded_at_stripe, stripe
+from clients import Json, Shop, refunded_at_stripe, stripe
 from conftest import cluster
 
 ORDER = {
@@ -49,7 +49,7 @@ def references(differences: list[Json], kind: str) -> list[str]:
 
 def test_reconcile_finds_each_charge_and_refund_since_the_backup(directory: Path) -> None:
     backup = str(directory / "old.qb")
-    with cluster(directory, "old", NODES[:1]) as shop:
+    with cluster(directory, 1) as shop:
         shop.send("PUT", "/v1/inventory/mug", {"on_hand": 10})
         early, held = place(shop, "early"), shop.pay("pm_card_visa", 900)
         shop.reaches(held, "authorized")
@@ -69,7 +69,7 @@ def test_reconcile_finds_each_charge_and_refund_since_the_backup(directory: Path
     stripe("POST", "/v1/refunds", payment_intent=early_intent, amount=300)
     intents = at_stripe("payment_intents")
 
-    with cluster(directory, "new", NODES[:1]) as shop:
+    with cluster(directory, 1) as shop:
         restored = shop.run("restore", backup)
         advice = re.search(r"`quorate reconcile (--since \S+) --apply`", restored.stderr)
         assert restored.returncode == 0 and advice, restored.stderr

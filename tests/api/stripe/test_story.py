@@ -1,7 +1,5 @@
 """A shop's day: it imports its stock, sells while a node is killed, ships, and takes returns."""
 
-import os
-import signal
 from concurrent.futures import ThreadPoolExecutor
 
 from clients import Json, Shop, card, refunded_at_stripe, stripe
@@ -29,7 +27,7 @@ def is_declined(number: int) -> bool:
 
 def place(shop: Shop, number: int) -> str:
     if number == ORDERS // 2:
-        os.kill(shop.pids[2], signal.SIGKILL)
+        shop.nodes.end_node(2)
     order = {
         "customer_id": f"customer-{number}",
         "currency": "EUR",

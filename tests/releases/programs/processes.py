@@ -8,9 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import httpx
-from harness.ports import free_ports
-from harness.processes import started
-from harness.waiting import wait_until
+from harness.nodes import Nodes
 
 # Nodes need not wait for a load balancer, and no setting of the caller reaches them.
 ENVIRONMENT = {
@@ -22,14 +20,10 @@ ENVIRONMENT = {
 @contextlib.contextmanager
 def running(binary: Path, folder: Path) -> Iterator[httpx.Client]:
     """Starts one node, and confirms an order on it, so that it has metrics."""
-    port = free_ports(2)
-    links = f"127.0.0.1:{port + 1}"
-    options = ["--name=a", f"--http=127.0.0.1:{port}", f"--listen={links}", f"--seeds={links}", f"--data-dir={folder}"]
     with (
-        started([binary, "node", *options], ENVIRONMENT) as process,
-        httpx.Client(base_url=f"http://127.0.0.1:{port}", timeout=30, trust_env=False) as node,
+        Nodes(binary, folder=folder, count=1, environment=ENVIRONMENT).started() as nodes,
+        httpx.Client(base_url=nodes.url(0), timeout=30, trust_env=False) as node,
     ):
-        wait_until("the node is ready", lambda: answers(process, node, "/readyz"), 60)
         first_order(node)
         yield node
 

@@ -1,22 +1,28 @@
 """Runs commands, and servers that end with a `with` block."""
 
+from __future__ import annotations
+
 import contextlib
 import os
 import signal
 import subprocess
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from subprocess import DEVNULL, PIPE, STDOUT, Popen
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from typing import Self  # Python 3.10 does not have it.
 
 Variables = dict[str, str]
 
 
 class Servers:
-    """Servers that end together. Logs go to `folder`."""
+    """Servers that end together. Logs go to `folder`. Each server gets `environment`, and its own variables."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, environment: Mapping[str, str] = os.environ) -> None:
         self.folder = folder
+        self.environment = environment
         self.running: list[Popen[Any]] = []
         folder.mkdir(parents=True, exist_ok=True)
 
@@ -27,10 +33,17 @@ class Servers:
     def start(
         self, name: str, *command: str | Path, env: Variables | None = None, cwd: Path | None = None
     ) -> Popen[bytes]:
+        variables = {**self.environment, **(env or {})}
         with open(self.folder / f"{name}.log", "ab") as log:
-            process = Popen(command, env=os.environ | (env or {}), cwd=cwd, stdin=DEVNULL, stdout=log, stderr=log)
+            process = Popen(command, env=variables, cwd=cwd, stdin=DEVNULL, stdout=log, stderr=log)
         self.running.append(process)
         return process
+
+    def kill_all(self) -> None:
+        for process in self.running:
+            process.kill()
+        for process in self.running:
+            process.wait()
 
     def __exit__(self, *_: object) -> None:
         for process in reversed(self.running):
