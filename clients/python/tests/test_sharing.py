@@ -5,11 +5,16 @@ from harness.ports import free_ports
 import library_objects
 import sharing
 from conftest import on
-from quorate_client.worker.sharing import shared_variables, variables_of
+from quorate_client.worker.sharing import needs_of
+
+
+def shared_variables(app):
+    """One variable for each task that uses a lock, a changed variable, or a library's object that may have state."""
+    return {name: text for name, one in needs_of(app.functions).items() if (text := one.shared or one.unknown)}
 
 
 def test_locks_and_changed_variables_are_found_and_constants_are_not():
-    assert shared_variables(sharing.app.functions) == {
+    assert shared_variables(sharing.app) == {
         "meet": "meeting",
         "meet_async": "arrived",
         "add": "total",
@@ -25,7 +30,8 @@ def test_locks_and_changed_variables_are_found_and_constants_are_not():
 
 
 def test_objects_of_libraries_are_shared_unless_they_are_constants_or_clients():
-    shared, copied = variables_of(library_objects.app.functions)
+    shared = shared_variables(library_objects.app)
+    copied = {name: one.copied for name, one in needs_of(library_objects.app.functions).items() if one.copied}
     tables = dict.fromkeys(("count", "count_again", "with_timeout"), "table")
     assert shared == {**tables, "next_server": "servers", "write": "buffers", "roll": "dice", "lazy": "lazy_table"}
     assert copied == {"in_one_thread": "of_one_thread", "lazy_per_thread": "lazy_file", "fetch": "web"}

@@ -1,6 +1,6 @@
 """Judges the objects of libraries that tasks use. The worker cannot see if a call changes such an object.
 
-In release 5c24d06 all tasks had the same object. So one of an unknown kind keeps its tasks in one process.
+Tasks may rely on having the same object. So one of an unknown kind keeps its tasks in one process.
 """
 
 from __future__ import annotations

@@ -30,12 +30,6 @@ def around_import(level: str) -> Iterator[None]:
     _keep_worker_visible(level)
 
 
-def configure_logging(level: str) -> None:
-    """The same for an app that is imported already."""
-    with around_import(level):
-        pass
-
-
 def _keep_worker_visible(level: str) -> None:
     """A level that the app has given to the worker's logger stays."""
     # `dictConfig` and `fileConfig` disable all loggers that they do not name.

@@ -14,10 +14,8 @@ from ..transport.long_poll import LongPoll
 from ..types import LeasedTask, TaskInfo
 from ..values.spans import span_text, time_left
 from .leased import OUTAGE_SECONDS, Leased
+from .runs.commits import shortened
 from .runs.protocol import HAND_BACK_SECONDS, RunProtocol
-
-ERROR_BYTES_MAX = 8 * 1024
-"""Nodes keep this much of an error."""
 
 REASON_BYTES_MAX = 255
 
@@ -70,7 +68,7 @@ class Protocol:
         return cast("list[Completed]", response.json()["tasks"])
 
     async def fail(self, task: Leased, error: str, *, retry: bool, after: float | None = None) -> TaskInfo:
-        body = {"lease_token": task.token, "error": _shortened(error, ERROR_BYTES_MAX), "retry": retry}
+        body = {"lease_token": task.token, "error": shortened(error), "retry": retry}
         if after is not None:
             body["delay"] = span_text(time_left(after))
         return await self._change(task, "fail", body)
@@ -86,7 +84,7 @@ class Protocol:
         """Releases a task that this worker cannot run. The queue shows the reason, and pauses the task."""
         if task.is_run:
             return await self.runs.release(task, pause=HAND_BACK_SECONDS)
-        body = {"lease_token": task.token, "reason": _shortened(reason, REASON_BYTES_MAX)}
+        body = {"lease_token": task.token, "reason": shortened(reason, REASON_BYTES_MAX)}
         with contextlib.suppress(ConflictError, NotFoundError):
             await self._change(task, "release", body)
 
@@ -119,8 +117,3 @@ def _leased(task: LeasedTask, queue: str, until: float) -> Leased:
     fields = task["id"], queue, task["payload"], task["attempt"], task["lease_token"], until
     priority, scheduled_for = task.get("priority", 0), task.get("scheduled_for")
     return Leased(*fields, attempts_max=task.get("attempts_max"), priority=priority, scheduled_for=scheduled_for)
-
-
-def _shortened(text: str, bytes_max: int) -> str:
-    """A file name in an error may be invalid Unicode."""
-    return text.encode(errors="backslashreplace")[:bytes_max].decode(errors="ignore")

@@ -97,25 +97,6 @@ class Needs(NamedTuple):
     """The actors for whose replies it may wait."""
 
 
-class Variables(NamedTuple):
-    """Both have the name of one variable for each task that uses one."""
-
-    shared: dict[str, str]
-    """Locks, variables that some task changes, and objects of libraries that may have state."""
-    copied: dict[str, str]
-    """Connections and clients."""
-
-
-def shared_variables(tasks: Mapping[str, Task[..., Any, Any]]) -> dict[str, str]:
-    return variables_of(tasks).shared
-
-
-def variables_of(tasks: Mapping[str, Task[..., Any, Any]]) -> Variables:
-    needs = needs_of(tasks).items()
-    shared = {name: text for name, one in needs if (text := one.shared or one.unknown)}
-    return Variables(shared, {name: one.copied for name, one in needs if one.copied})
-
-
 def needs_of(tasks: Mapping[str, Task[..., Any, Any]]) -> dict[str, Needs]:
     reader = _Reader({str(task.__module__) for task in tasks.values()})
     codes = {name: list(reader.reachable_code(task.function)) for name, task in tasks.items()}

@@ -22,6 +22,7 @@ OPS_BYTES_MAX = 320 * 1024
 OPS_MAX = 500
 
 ERROR_BYTES_MAX = 8 * 1024
+"""Nodes keep this much of an error."""
 
 LOST = frozenset({"lease-lost", "not-found", "journal-full"})
 FAULTS = frozenset({"internal", "entity-failed"})
@@ -120,6 +121,6 @@ def fitting(ops: list[dict[str, Any]]) -> int:
     return min(len(ops), OPS_MAX)
 
 
-def shortened(error: str) -> str:
+def shortened(error: str, bytes_max: int = ERROR_BYTES_MAX) -> str:
     """A file name in an error may be invalid Unicode."""
-    return error.encode(errors="backslashreplace")[:ERROR_BYTES_MAX].decode(errors="ignore")
+    return error.encode(errors="backslashreplace")[:bytes_max].decode(errors="ignore")
