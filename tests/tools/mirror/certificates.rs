@@ -41,9 +41,12 @@ impl Clients {
 
     /// Lets the server show these certificates, with the key of the first.
     async fn serve(&self, chain: &[&str]) {
-        let bundle: Vec<u8> = chain.iter().flat_map(|file| self.read(&format!("{file}.crt"))).collect();
-        let bundle = self.write("bundle", 0o600, bundle);
+        let bundle = self.write("bundle", 0o600, self.bundle(chain));
         self.postgres.require_tls(bundle.as_ref(), &self.home().join(format!("{}.key", chain[0]))).await;
+    }
+
+    fn bundle(&self, certificates: &[&str]) -> Vec<u8> {
+        certificates.iter().flat_map(|file| self.read(&format!("{file}.crt"))).collect()
     }
 
     fn read(&self, file: &str) -> Vec<u8> {
@@ -156,6 +159,33 @@ async fn expired_root_is_refused() {
     clients.sign("server", "db.example", "root", SERVER);
     clients.serve(&["server"]).await;
     clients.check(&[(FULL, Some("expired"))]).await;
+}
+
+#[tokio::test]
+async fn limits_of_the_root_apply_although_the_bundle_has_the_intermediate_authority() {
+    let clients = Clients::start().await;
+    let no_root = Some("no valid root");
+    clients.self_sign("other", CURVE, "other");
+    clients.openssl(&format!("req -new -nodes -newkey {CURVE} -out top.csr -keyout top.key -subj /CN=top"));
+    let whole: &[&str] = &["top", "middle"];
+    for (days, of_root, bundle, refusal) in [
+        (2, "\nnameConstraints=critical,permitted;DNS:example", whole, None),
+        (2, "\nnameConstraints=critical,permitted;DNS:other.example", whole, Some("certificate")),
+        (-1, "", whole, no_root),
+        (-1, "", &["other", "top", "middle"], no_root),
+        (2, "", &["middle"], no_root),
+        (2, "", &["other", "middle"], no_root),
+    ] {
+        clients.write("limits", 0o600, format!("{AUTHORITY}{of_root}"));
+        let words = format!("x509 -req -in top.csr -days {days} -signkey top.key -extfile limits -out top.crt");
+        succeed(Command::new(programs_of(OLDEST).join("openssl")).current_dir(clients.home()).args(words.split(' ')))
+            .expect("signing");
+        clients.sign("middle", "middle", "top", AUTHORITY);
+        clients.sign("server", "db.example", "middle", &format!("{SERVER}\nkeyUsage=digitalSignature"));
+        clients.write("root.crt", 0o644, clients.bundle(bundle));
+        clients.serve(&["server"]).await;
+        clients.check(&[(FULL, refusal)]).await;
+    }
 }
 
 #[tokio::test]

@@ -81,6 +81,9 @@ async fn parameters_variables_and_files_mean_what_they_mean_to_psql() {
     clients.write(".pgpass", 0o600, &passwords);
     clients.connect(&without_password, &[]).await;
     clients.connect(&format!("{without_password}?user=colon"), &[]).await;
+    let marked = clients.write("marked", 0o600, format!("\u{feff}*:*:*:shop:{PASSWORD}\r\n"));
+    let output = try_once_with(&clients.cluster, &without_password, &[], &[("PGPASSFILE", &marked)]).await;
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let open = clients.write("open", 0o644, &passwords);
     clients.are_refused(&without_password, &[("PGPASSFILE", &open)], "chmod 600").await;
 

@@ -1,5 +1,6 @@
 //! Reads libpq's password file, whose lines are `host:port:database:user:password`.
 
+use super::settings::read_file;
 use std::{fs, io::ErrorKind, os::unix::fs::PermissionsExt, path::Path};
 
 /// Returns the password of the first line that matches the host, the port, the database and the user in `wanted`.
@@ -17,8 +18,8 @@ pub(super) fn find(file: &Path, wanted: [&str; 4]) -> Result<Option<Vec<u8>>, St
         }
         Ok(_) => {}
     }
-    let bytes = fs::read(file).map_err(|error| ignored(error.to_string()))?;
-    let lines = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).split(|byte| *byte == b'\n');
+    let bytes = read_file(file).map_err(|error| ignored(error.to_string()))?;
+    let lines = bytes.split(|byte| *byte == b'\n');
     let mut lines = lines.map(|line| line.strip_suffix(b"\r").unwrap_or(line)).filter(|line| !line.starts_with(b"#"));
     Ok(lines.find_map(|line| password(line, wanted)).filter(|password| !password.is_empty()))
 }

@@ -1,11 +1,11 @@
 //! Finds a service, which is a named set of parameters, in libpq's service files.
 
-use super::{settings::Environment, syntax::Parameters};
-use crate::error::Error;
-use std::{
-    fs,
-    path::{Path, PathBuf},
+use super::{
+    settings::{Environment, read_file},
+    syntax::Parameters,
 };
+use crate::error::Error;
+use std::path::{Path, PathBuf};
 
 /// The directories of the system's file, as Debian, PostgreSQL's RPM packages and Red Hat build libpq.
 const SYSTEM_DIRECTORIES: [&str; 3] = ["/etc/postgresql-common", "/etc/sysconfig/pgsql", "/etc"];
@@ -21,7 +21,7 @@ pub(super) fn find(service: &str, environment: Environment<'_>) -> Result<(Param
     let system = directories.iter().map(|directory| directory.join("pg_service.conf")).filter(|file| file.exists());
     for file in own.into_iter().chain(system) {
         let refuse = |reason| Error::Usage(format!("the service file {} cannot be used: {reason}", file.display()));
-        let bytes = fs::read(&file).map_err(|error| refuse(error.to_string()))?;
+        let bytes = read_file(&file).map_err(|error| refuse(error.to_string()))?;
         if let Some(parameters) = section(&bytes, service).map_err(refuse)? {
             return Ok((parameters, file));
         }
@@ -33,7 +33,6 @@ pub(super) fn find(service: &str, environment: Environment<'_>) -> Result<(Param
 
 fn section(file: &[u8], service: &str) -> Result<Option<Parameters>, String> {
     let header = format!("[{service}]");
-    let file = file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file);
     let mut lines = file.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).zip(1..);
     if !lines.any(|(line, _)| line.starts_with(header.as_bytes())) {
         return Ok(None);

@@ -2,12 +2,14 @@
 
 use super::{service_file, syntax};
 use crate::error::Error;
+use encoding_rs::Encoding;
 use std::{
     collections::BTreeMap,
     ffi::{OsStr, OsString},
     fmt::Display,
+    fs, io,
     os::unix::ffi::{OsStrExt, OsStringExt},
-    path::PathBuf,
+    path::{Path, PathBuf},
 };
 
 /// Looks up an environment variable.
@@ -193,4 +195,12 @@ impl Settings {
         }
         Ok(())
     }
+}
+
+/// Reads one of libpq's files. Only a file with a byte order mark is decoded, because a password need not be UTF-8, and a
+/// key may be in DER.
+pub(super) fn read_file(file: &Path) -> io::Result<Vec<u8>> {
+    let bytes = fs::read(file)?;
+    let Some((encoding, _)) = Encoding::for_bom(&bytes) else { return Ok(bytes) };
+    Ok(encoding.decode(&bytes).0.into_owned().into_bytes())
 }

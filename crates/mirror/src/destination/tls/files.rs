@@ -1,7 +1,10 @@
 //! The files that say which servers are trusted: certificate authorities, and their revocation lists.
 
 use super::parse;
-use crate::{destination::settings::Settings, error::Error};
+use crate::{
+    destination::settings::{Settings, read_file},
+    error::Error,
+};
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -20,7 +23,10 @@ pub(super) struct Trust {
 
 #[derive(Debug)]
 pub(super) struct Authorities {
+    /// The self-signed certificates. As in libpq, a chain must end at one of them.
     pub roots: Vec<CertificateDer<'static>>,
+    /// The other certificates. They only complete the chain that the server sends.
+    pub intermediates: Vec<CertificateDer<'static>>,
     /// Revocation is checked only if there are lists.
     pub lists: Vec<CertificateRevocationListDer<'static>>,
 }
@@ -48,17 +54,23 @@ impl Trust {
     }
 
     pub fn load(&self) -> Result<Authorities, String> {
-        let mut roots: Vec<CertificateDer<'static>> = match &self.roots {
+        let mut certificates: Vec<CertificateDer<'static>> = match &self.roots {
             Some(file) => objects("sslrootcert", file)?,
             None => rustls_native_certs::load_native_certs().certs,
         };
-        if roots.is_empty() {
+        if certificates.is_empty() {
             return Err("this system has no certificate authorities; name the server's in sslrootcert".into());
         }
         // rustls ignores the dates of a root.
-        roots.retain(|root| parse(root).is_ok_and(|root| root.validity().is_valid()));
+        certificates.retain(|der| parse(der).is_ok_and(|parsed| parsed.validity().is_valid()));
+        let is_root = |der: &CertificateDer<'_>| {
+            parse(der).is_ok_and(|parsed| parsed.subject().as_raw() == parsed.issuer().as_raw())
+        };
+        let (roots, intermediates): (Vec<_>, Vec<_>) = certificates.into_iter().partition(is_root);
         if roots.is_empty() {
-            return Err("each certificate authority of sslrootcert has expired, or is not valid".into());
+            return Err("sslrootcert has no valid root: it is missing, has expired, or is not valid yet; add the \
+                        self-signed certificate of the server's root authority"
+                .into());
         }
         let mut lists = self.list.as_ref().map(|file| objects("sslcrl", file)).transpose()?.unwrap_or_default();
         if let Some(directory) = &self.list_directory {
@@ -66,7 +78,7 @@ impl Trust {
                 lists.extend(objects("sslcrldir", &file)?);
             }
         }
-        Ok(Authorities { roots, lists })
+        Ok(Authorities { roots, intermediates, lists })
     }
 }
 
@@ -74,15 +86,9 @@ pub(super) fn unusable(parameter: &str, file: &Path, reason: impl std::fmt::Disp
     format!("{} cannot be used as {parameter}: {reason}", file.display())
 }
 
-/// The content of a file, without the byte order mark that an editor may have added.
-pub(super) fn read(parameter: &str, file: &Path) -> Result<Vec<u8>, String> {
-    let bytes = fs::read(file).map_err(|error| unusable(parameter, file, error))?;
-    Ok(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).to_vec())
-}
-
 /// The certificates or the lists of a file in PEM or DER. There is at least one.
 pub(super) fn objects<T: PemObject + From<Vec<u8>>>(parameter: &str, file: &Path) -> Result<Vec<T>, String> {
-    let bytes = read(parameter, file)?;
+    let bytes = read_file(file).map_err(|error| unusable(parameter, file, error))?;
     // DER begins with the tag of a sequence and a long length, which is no text.
     if let [0x30, 0x81..=0x84, ..] = bytes[..] {
         return Ok(vec![bytes.into()]);

@@ -4,7 +4,10 @@ use super::{
     files::{self, unusable},
     parse,
 };
-use crate::{destination::settings::Settings, error::Error};
+use crate::{
+    destination::settings::{Settings, read_file},
+    error::Error,
+};
 use pkcs5::{
     EncryptionScheme,
     der::{self, Decode, asn1::AnyRef},
@@ -59,7 +62,8 @@ impl Identity {
         if found.mode() & if found.uid() == 0 { 0o037 } else { 0o077 } != 0 {
             return Err(refuse("other users have access to it, which `chmod 600` ends"));
         }
-        let key = self.decode(files::read("sslkey", &self.key)?).map_err(refuse)?;
+        let bytes = read_file(&self.key).map_err(|error| refuse(&error.to_string()))?;
+        let key = self.decode(bytes).map_err(refuse)?;
         let key = any_supported_type(&key)
             .map_err(|_| refuse("it must be an ECDSA or Ed25519 key, or an RSA key with at least 2,048 bits"))?;
         let first = parse(&certificates[0]).map_err(|reason| unusable("sslcert", &self.certificate, reason))?;

@@ -9,7 +9,7 @@ use tokio_rustls::rustls::{
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     },
     crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms},
-    pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime},
+    pki_types::{CertificateDer, CertificateRevocationListDer, ServerName, SubjectPublicKeyInfoDer, UnixTime},
 };
 use webpki::RawPublicKeyEntity;
 
@@ -17,6 +17,7 @@ use webpki::RawPublicKeyEntity;
 pub(super) struct Verifier {
     /// Without it, any certificate is accepted.
     chains: Option<Arc<WebPkiServerVerifier>>,
+    intermediates: Vec<CertificateDer<'static>>,
     host: String,
     checks_name: bool,
     algorithms: WebPkiSupportedAlgorithms,
@@ -29,8 +30,19 @@ impl Verifier {
         checks_name: bool,
         provider: &Arc<CryptoProvider>,
     ) -> Result<Self, String> {
-        let chains = authorities.map(|authorities| chain_verifier(authorities, provider)).transpose()?;
-        Ok(Self { chains, host: host.into(), checks_name, algorithms: provider.signature_verification_algorithms })
+        let (chains, intermediates) = match authorities {
+            Some(Authorities { roots, intermediates, lists }) => {
+                (Some(chain_verifier(roots, lists, provider)?), intermediates)
+            }
+            None => (None, Vec::new()),
+        };
+        Ok(Self {
+            chains,
+            intermediates,
+            host: host.into(),
+            checks_name,
+            algorithms: provider.signature_verification_algorithms,
+        })
     }
 
     fn explain(&self, error: &CertificateError) -> String {
@@ -39,7 +51,7 @@ impl Verifier {
         let kind = if host.parse::<std::net::IpAddr>().is_ok() { "IP" } else { "DNS" };
         let reason = match error {
             E::UnknownIssuer | E::BadSignature | E::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
-                return "no certificate authority of sslrootcert has signed it".into();
+                return "no certificate authority of sslrootcert has signed it, or that file has no valid root of its chain".into();
             }
             E::Revoked => return "sslcrl or sslcrldir lists it or its authority as revoked".into(),
             E::UnknownRevocationStatus | E::ExpiredRevocationListContext { .. } => {
@@ -61,13 +73,14 @@ impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
+        sent: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         let Some(chains) = &self.chains else { return Ok(ServerCertVerified::assertion()) };
-        match chains.verify_server_cert(certificate, intermediates, server_name, ocsp_response, now) {
+        let intermediates = [sent, self.intermediates.as_slice()].concat();
+        match chains.verify_server_cert(certificate, &intermediates, server_name, ocsp_response, now) {
             // rustls checks the name last, so the chain is good.
             Err(rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext { .. }))
                 if !self.checks_name =>
@@ -114,7 +127,8 @@ impl ServerCertVerifier for Verifier {
 }
 
 fn chain_verifier(
-    Authorities { roots, lists }: Authorities,
+    roots: Vec<CertificateDer<'static>>,
+    lists: Vec<CertificateRevocationListDer<'static>>,
     provider: &Arc<CryptoProvider>,
 ) -> Result<Arc<WebPkiServerVerifier>, String> {
     let mut store = RootCertStore::empty();
