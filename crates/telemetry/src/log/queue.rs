@@ -1,119 +1,127 @@
-//! Keeps a daemon from waiting for the reader of its log: one thread writes, and lines that do not fit are dropped.
+//! Keeps a daemon from waiting for the reader of its log: the thread of tracing-appender writes, and lines that do not fit
+//! are dropped. The library limits only the number of lines, so this module counts their bytes.
 
 use crate::names;
-use parking_lot::{Condvar, Mutex};
 use std::{
     io::{self, Write},
-    mem,
-    sync::OnceLock,
-    time::Duration,
+    panic,
+    sync::{
+        OnceLock,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+    time::{Duration, Instant},
 };
+use tracing_appender::non_blocking::{NonBlocking, NonBlockingBuilder, WorkerGuard};
 
 /// Maximum size of the lines that wait for the writing thread.
 const WAITING_BYTES_MAX: usize = 1 << 20;
+/// A shorter line counts as this long, so that the library's channel is never full.
+const LINE_BYTES_MIN: usize = 128;
 /// Maximum time for which the end of the process waits for the last lines.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
-static QUEUE: OnceLock<Queue> = OnceLock::new();
+/// The guard is never dropped: it would end the thread, although an app may log after the flush.
+static QUEUE: OnceLock<(NonBlocking, WorkerGuard)> = OnceLock::new();
+static WAITING_BYTES: AtomicUsize = AtomicUsize::new(0);
+/// Number of dropped lines that the log has not reported yet.
+static DROPPED: AtomicUsize = AtomicUsize::new(0);
 
 /// Standard error. After [`Stderr::detach`], no write waits. Each write must consist of whole lines.
 pub struct Stderr;
 
-#[derive(Default)]
-struct Queue {
-    state: Mutex<State>,
-    changed: Condvar,
-}
-
-#[derive(Default)]
-struct State {
-    waiting: Vec<u8>,
-    is_writing: bool,
-    /// Number of dropped lines that the log has not reported yet.
-    dropped: u64,
-}
+/// The end of the queue, on the writing thread.
+struct Sink<W>(W);
 
 impl Stderr {
     /// Starts the writing thread. The process must call `flush` before it ends.
     pub fn detach() -> io::Result<()> {
-        std::thread::Builder::new().name("log".into()).spawn(|| {
-            loop {
-                let dropped = QUEUE.wait().write_next(&mut io::stderr());
-                if dropped > 0 {
-                    tracing::warn!(dropped, "lines of the log were dropped, because its reader did not keep up");
-                }
-            }
-        })?;
-        QUEUE.get_or_init(Queue::default);
-        Ok(())
+        // The library panics if the system refuses a thread.
+        let started = panic::catch_unwind(|| _ = QUEUE.get_or_init(|| start(io::stderr())));
+        started.map_err(|_| io::Error::other("the system refuses the thread of the log"))
     }
 }
 
 impl Write for Stderr {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         match QUEUE.get() {
-            Some(queue) => queue.push(line),
-            None => io::stderr().write_all(line)?,
+            Some((queue, _)) if !line.is_empty() => push(queue, line)?,
+            _ => io::stderr().write_all(line)?,
         }
         Ok(line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        if let Some(queue) = QUEUE.get() {
-            let is_busy = |state: &mut State| state.is_writing || !state.waiting.is_empty();
-            queue.changed.wait_while_for(&mut queue.state.lock(), is_busy, FLUSH_TIMEOUT);
+        let began = Instant::now();
+        while WAITING_BYTES.load(Relaxed) > 0 && began.elapsed() < FLUSH_TIMEOUT {
+            std::thread::sleep(Duration::from_millis(1));
         }
         Ok(())
     }
 }
 
-impl Queue {
-    fn push(&self, line: &[u8]) {
-        let mut state = self.state.lock();
-        if state.waiting.len() >= WAITING_BYTES_MAX {
-            state.dropped += 1;
+impl<W: Write> Write for Sink<W> {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        if self.0.write_all(line).is_err() {
             metrics::counter!(names::LOG_LINES_DROPPED).increment(1);
-        } else {
-            state.waiting.extend_from_slice(line);
-            self.changed.notify_all();
         }
+        WAITING_BYTES.fetch_sub(size(line), Relaxed);
+        Ok(line.len())
     }
 
-    /// Waits for lines, and writes them. Returns the number of lines that were dropped after them.
-    fn write_next(&self, to: &mut impl Write) -> u64 {
-        let mut state = self.state.lock();
-        self.changed.wait_while(&mut state, |state| state.waiting.is_empty());
-        let lines = mem::take(&mut state.waiting);
-        let dropped = mem::take(&mut state.dropped);
-        state.is_writing = true;
-        drop(state);
-        // Line by line, because other processes may write to the same pipe.
-        for line in lines.split_inclusive(|byte| *byte == b'\n') {
-            if to.write_all(line).is_err() {
-                metrics::counter!(names::LOG_LINES_DROPPED).increment(1);
-            }
+    /// The library calls this whenever the queue has become empty.
+    fn flush(&mut self) -> io::Result<()> {
+        let dropped = DROPPED.swap(0, Relaxed);
+        if dropped > 0 {
+            tracing::warn!(dropped, "lines of the log were dropped, because its reader did not keep up");
         }
-        self.state.lock().is_writing = false;
-        self.changed.notify_all();
-        dropped
+        Ok(())
     }
+}
+
+fn start(to: impl Write + Send + 'static) -> (NonBlocking, WorkerGuard) {
+    let builder = NonBlockingBuilder::default().buffered_lines_limit(WAITING_BYTES_MAX / LINE_BYTES_MIN);
+    builder.thread_name("log").finish(Sink(to))
+}
+
+fn push(queue: &NonBlocking, line: &[u8]) -> io::Result<()> {
+    let add = |waiting| (waiting < WAITING_BYTES_MAX).then_some(waiting + size(line));
+    if WAITING_BYTES.try_update(Relaxed, Relaxed, add).is_ok() {
+        return queue.clone().write_all(line);
+    }
+    DROPPED.fetch_add(1, Relaxed);
+    metrics::counter!(names::LOG_LINES_DROPPED).increment(1);
+    Ok(())
+}
+
+fn size(line: &[u8]) -> usize {
+    line.len().max(LINE_BYTES_MIN)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::{os::unix::net::UnixStream, thread};
 
     #[test]
     fn full_queue_drops_and_counts_whole_lines() {
-        let queue = Queue::default();
+        let (reader, mut writer) = UnixStream::pair().expect("sockets");
+        // The socket is full, so the first line already waits.
+        writer.set_nonblocking(true).expect("an option");
+        while writer.write(&[0; 1024]).is_ok() {}
+        writer.set_nonblocking(false).expect("an option");
+        let (queue, guard) = start(writer);
         let line = "x".repeat(1023) + "\n";
         for _ in 0..1030 {
-            queue.push(line.as_bytes());
+            push(&queue, line.as_bytes()).expect("queued");
         }
-        let mut written = Vec::new();
-        assert_eq!(queue.write_next(&mut written), 6);
-        queue.push(b"next\n");
-        assert_eq!(queue.write_next(&mut written), 0);
-        assert!(written == (line.repeat(1024) + "next\n").as_bytes());
+        assert_eq!(DROPPED.load(Relaxed), 6);
+        let written = thread::spawn(|| io::read_to_string(reader).expect("text"));
+        while WAITING_BYTES.load(Relaxed) > 0 {
+            Stderr.flush().expect("flushed");
+        }
+        push(&queue, b"next\n").expect("queued");
+        drop(guard);
+        assert!(written.join().expect("read").trim_start_matches('\0') == line.repeat(1024) + "next\n");
+        assert_eq!(DROPPED.load(Relaxed), 0);
     }
 }
