@@ -167,11 +167,12 @@ fn origin(url: &str) -> Result<Origin, Error> {
 }
 
 /// A connection to a node, with or without TLS.
-pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
+trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Connection for S {}
 
 /// A token that debug output does not show.
+#[derive(Clone)]
 struct Token(String);
 
 impl std::fmt::Debug for Token {
@@ -180,7 +181,7 @@ impl std::fmt::Debug for Token {
     }
 }
 
-/// A client for one node. It keeps one connection; for parallel requests, create more clients.
+/// A client for one node. It keeps one connection. For parallel requests, use clones: each opens its own connection.
 #[derive(Debug)]
 pub struct Client {
     origin: Origin,
@@ -188,6 +189,18 @@ pub struct Client {
     token: Option<Token>,
     timeout: Duration,
     idle: Mutex<Option<SendRequest<Full<Bytes>>>>,
+}
+
+impl Clone for Client {
+    fn clone(&self) -> Self {
+        Self {
+            origin: self.origin.clone(),
+            trust: self.trust.clone(),
+            token: self.token.clone(),
+            timeout: self.timeout,
+            idle: Mutex::new(None),
+        }
+    }
 }
 
 impl Client {
@@ -330,11 +343,7 @@ impl Client {
         Ok(sender)
     }
 
-    /// Opens a connection for requests that the caller writes itself.
-    ///
-    /// # Errors
-    /// [`Error::Unreachable`].
-    pub async fn dial(&self) -> Result<Box<dyn Connection>, Error> {
+    async fn dial(&self) -> Result<Box<dyn Connection>, Error> {
         let stream = TcpStream::connect(self.origin.address()).await.map_err(|error| self.unreachable(&error))?;
         // Small requests and responses alternate, so waiting to fill a packet would only delay them.
         stream.set_nodelay(true).map_err(|error| self.unreachable(&error))?;
@@ -421,6 +430,8 @@ pub(crate) mod tests {
         assert_eq!(first.status, 200);
         assert!(first.text().ends_with("Bearer t b {\"k\":1}"), "{}", first.text());
         assert_eq!(first.text(), second.text(), "the peer's port is in it: one connection for both");
+        let of_clone = client.clone().post("/echo", &body, &[("x-a", "b")]).await.expect("an answer");
+        assert!(of_clone.text().ends_with("Bearer t b {\"k\":1}") && of_clone.text() != first.text());
     }
 
     #[tokio::test]

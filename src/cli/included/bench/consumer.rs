@@ -2,11 +2,12 @@
 
 use super::args::Workload;
 use super::{
-    sender::{Load, Sample, Target, judge},
+    sender::{Load, Sample, error_code, judge},
     trace::Trace,
-    wire::Connection,
     worker::ERROR_PAUSE,
 };
+use hyper::Method;
+use quorate_client::node::Client;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::json;
 use std::time::Duration;
@@ -19,9 +20,8 @@ const LEASE: &str = r#"{"worker":"bench","max":200,"wait":"1s","lease":"5s"}"#;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct Consumer {
-    nodes: Vec<Target>,
+    nodes: Vec<Client>,
     node: usize,
-    connection: Option<Connection>,
     queue: String,
     trace: Option<Trace>,
 }
@@ -54,9 +54,8 @@ struct Failed {
 impl Consumer {
     pub fn new(load: &Load<'_>, number: usize) -> Self {
         Self {
-            nodes: load.nodes.clone(),
+            nodes: load.nodes.iter().map(|node| node.clone().with_timeout(TIMEOUT)).collect(),
             node: number % load.nodes.len(),
-            connection: None,
             queue: load.run.clone(),
             trace: load.trace.clone(),
         }
@@ -87,10 +86,9 @@ impl Consumer {
     async fn post_until_success<T: DeserializeOwned>(&mut self, verb: &str, body: &str) -> Vec<T> {
         loop {
             let sent = Instant::now();
-            let failed = match tokio::time::timeout(TIMEOUT, self.post(verb, body)).await {
-                Ok(Ok(tasks)) => return tasks,
-                Ok(Err(failed)) => failed,
-                Err(_) => Failed::unanswered("no answer in time"),
+            let failed = match self.post(verb, body).await {
+                Ok(tasks) => return tasks,
+                Err(failed) => failed,
             };
             self.record(sent, failed.status, Err(format!("{verb}: {}", failed.code)));
             if failed.status.is_none() {
@@ -100,32 +98,18 @@ impl Consumer {
         }
     }
 
-    async fn post<T: DeserializeOwned>(&mut self, verb: &str, body: &str) -> Result<Vec<T>, Failed> {
-        let Target { client, envelope } = &self.nodes[self.node];
-        let mut open = match self.connection.take() {
-            Some(open) => open,
-            None => Connection::open(client).await.map_err(Failed::unanswered)?,
-        };
-        let request = envelope.request(&format!("POST /v1/queues/{}/{verb}", self.queue), body);
-        let answer = open.exchange(request.as_bytes()).await.map_err(Failed::unanswered)?;
-        let status = Some(answer.status);
+    async fn post<T: DeserializeOwned>(&self, verb: &str, body: &str) -> Result<Vec<T>, Failed> {
+        let path = format!("/v1/queues/{}/{verb}", self.queue);
+        let sent = self.nodes[self.node].send(Method::POST, &path, &[], Some(body.to_owned())).await;
+        let answer = sent.map_err(|error| Failed { status: None, code: error_code(&error) })?;
         let parsed = judge(Workload::Task, &answer)
-            .and_then(|()| serde_json::from_slice::<Tasks<T>>(answer.body).map_err(|error| error.to_string()));
-        if !answer.last {
-            self.connection = Some(open);
-        }
-        parsed.map(|list| list.tasks).map_err(|code| Failed { status, code })
+            .and_then(|()| serde_json::from_slice::<Tasks<T>>(&answer.body).map_err(|error| error.to_string()));
+        parsed.map(|list| list.tasks).map_err(|code| Failed { status: Some(answer.status), code })
     }
 
     fn record(&self, sent: Instant, status: Option<u16>, outcome: Result<(), String>) {
         if let Some(trace) = &self.trace {
             trace.worker(&Sample { due: sent, sent, ended: Instant::now(), node: self.node, status, outcome });
         }
-    }
-}
-
-impl Failed {
-    fn unanswered(reason: impl ToString) -> Self {
-        Self { status: None, code: reason.to_string() }
     }
 }

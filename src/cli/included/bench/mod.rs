@@ -21,7 +21,6 @@ mod schedule;
 mod sender;
 mod stats;
 mod trace;
-mod wire;
 mod worker;
 mod workload;
 
@@ -32,7 +31,7 @@ pub(super) use args::Bench;
 use receipts::Receipts;
 use report::Report;
 use schedule::Schedule;
-use sender::{Load, Sender, Target};
+use sender::{Load, Sender};
 use stats::{Live, Stats};
 use std::{path::Path, sync::Arc, time::Duration};
 use tokio::{task::JoinSet, time::Instant};
@@ -61,7 +60,7 @@ pub(super) async fn run(args: &args::Bench) -> Result<(), Failure> {
     output::note(&format!("preparing {} on {}", args.workload.name(), nodes.join(", ")));
     let run = prepare::run_id();
     let orders = prepare::data(args, &nodes, &run).await?;
-    let targets = nodes.iter().map(|url| Target::new(url, args)).collect::<Result<_, _>>()?;
+    let targets = nodes.iter().map(|url| prepare::client(url, args)).collect::<Result<_, _>>()?;
     let load = Load { args, nodes: targets, run, orders, live: Arc::default(), receipts, trace };
     let window = window_from_now(args);
     let (stats, unanswered) = measure(&load, window).await?;

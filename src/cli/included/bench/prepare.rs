@@ -2,8 +2,7 @@
 
 use super::{
     args::{Bench, Workload},
-    wire::{Connection, string_field},
-    workload::{Envelope, Requests, sku},
+    workload::{Kind, Requests, sku},
 };
 use crate::cli::{
     Failure,
@@ -77,18 +76,13 @@ async fn stock(args: &Bench, node: &str, share: u32, skus: u32) -> Result<(), Fa
 }
 
 async fn orders(args: &Bench, node: &str, share: u32, run: &str) -> Result<Vec<String>, Failure> {
-    let broken = |error: std::io::Error| Failure::unavailable(format!("creating the orders to read: {node}: {error}"));
     let client = client(node, args)?;
-    let envelope = Envelope { host: client.host(), token: args.credentials.token()?, wait_seconds: args.wait };
-    let mut requests = Requests::orders(&envelope, Workload::Place, run, share, args.skus);
-    let mut connection = Connection::open(&client).await.map_err(|error| failure(&error))?;
+    let mut requests = Requests::new(Kind::Order { skus: args.skus }, run, share, None);
     let mut ids = Vec::new();
     for _ in 0..ORDERS_TO_READ / PARALLEL {
-        let answer = connection.exchange(requests.next()).await.map_err(broken)?;
-        let id = string_field(answer.body, "id").filter(|_| answer.status == 201);
-        ids.push(
-            id.map(str::to_owned).ok_or_else(|| refused("creating the orders to read", answer.status, answer.body))?,
-        );
+        let answer = requests.send_next(&client).await.map_err(|error| failure(&error))?;
+        let id = answer.json()["id"].as_str().filter(|_| answer.status == 201).map(str::to_owned);
+        ids.push(id.ok_or_else(|| refused("creating the orders to read", &answer))?);
     }
     Ok(ids)
 }
@@ -98,14 +92,15 @@ pub(super) fn client(node: &str, args: &Bench) -> Result<Client, Failure> {
 }
 
 pub(super) fn expect_success(doing: &str, answer: &Response) -> Result<(), Failure> {
-    if answer.is_success() { Ok(()) } else { Err(refused(doing, answer.status, &answer.body)) }
+    if answer.is_success() { Ok(()) } else { Err(refused(doing, answer)) }
 }
 
-fn refused(doing: &str, status: u16, body: &[u8]) -> Failure {
-    let code = string_field(body, "code").unwrap_or("no code");
-    let text =
-        format!("{doing}: status {status}, {code}: {}", string_field(body, "detail").unwrap_or("no detail given"));
-    match status {
+fn refused(doing: &str, answer: &Response) -> Failure {
+    let problem = answer.json();
+    let code = problem["code"].as_str().unwrap_or("no code");
+    let detail = problem["detail"].as_str().unwrap_or("no detail given");
+    let text = format!("{doing}: status {}, {code}: {detail}", answer.status);
+    match answer.status {
         401 | 403 => Failure::refused(format!("{text}; give a token with --token-file, --token or QUORATE_TOKEN")),
         503 | 504 => Failure::unavailable(text),
         _ => Failure::operation(text),

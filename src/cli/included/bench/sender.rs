@@ -5,11 +5,10 @@ use super::{
     receipts::Receipts,
     stats::Live,
     trace::Trace,
-    wire::{Answer, Connection, find, string_field},
-    workload::{Envelope, Requests},
+    workload::{Kind, Requests},
 };
-use crate::cli::Failure;
-use quorate_client::node::Client;
+use quorate_client::node::{self, Client, Response};
+use serde::Deserialize;
 use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
 
@@ -19,7 +18,7 @@ const ANSWER_MARGIN: Duration = Duration::from_secs(10);
 /// The parts of a run that all its connections share.
 pub(super) struct Load<'a> {
     pub args: &'a Bench,
-    pub nodes: Vec<Target>,
+    pub nodes: Vec<Client>,
     pub run: String,
     /// The ids for the workload `read`.
     pub orders: Vec<String>,
@@ -28,21 +27,12 @@ pub(super) struct Load<'a> {
     pub trace: Option<Trace>,
 }
 
-/// A node that gets requests.
-#[derive(Clone)]
-pub(super) struct Target {
-    pub client: Arc<Client>,
-    pub envelope: Envelope,
-}
-
 /// Sends one request at a time to one node. It connects when it has no open connection.
 pub(super) struct Sender {
     node: usize,
-    client: Arc<Client>,
-    connection: Option<Connection>,
+    client: Client,
     workload: Workload,
     requests: Requests,
-    timeout: Duration,
     live: Arc<Live>,
     receipts: Option<Receipts>,
     trace: Option<Trace>,
@@ -61,33 +51,21 @@ pub(super) struct Sample {
     pub outcome: Result<(), String>,
 }
 
-impl Target {
-    pub fn new(url: &str, args: &Bench) -> Result<Self, Failure> {
-        let client = super::prepare::client(url, args)?;
-        let envelope = Envelope { host: client.host(), token: args.credentials.token()?, wait_seconds: args.wait };
-        Ok(Self { client: Arc::new(client), envelope })
-    }
+#[derive(Deserialize)]
+struct Order<'a> {
+    status: &'a str,
 }
 
 impl Sender {
     /// No two senders of a run may have the same `number`, because it is part of their idempotency keys.
     pub fn new(load: &Load<'_>, node: usize, number: u32) -> Self {
-        let Load { args, run, .. } = load;
-        let Target { client, envelope } = &load.nodes[node];
-        let requests = match args.workload {
-            Workload::Read => Requests::reads(envelope, &load.orders, number),
-            Workload::Basket => Requests::baskets(envelope, run, number, args.skus, args.lines),
-            Workload::Task => Requests::tasks(envelope, run, number),
-            Workload::Document => Requests::documents(envelope),
-            order => Requests::orders(envelope, order, run, number, args.skus),
-        };
+        let Load { args, run, orders, .. } = load;
+        let kind = Kind::of(args.workload, args.skus, args.lines, orders);
         Self {
             node,
-            client: client.clone(),
-            connection: None,
+            client: load.nodes[node].clone().with_timeout(Duration::from_secs(args.wait) + ANSWER_MARGIN),
             workload: args.workload,
-            requests,
-            timeout: Duration::from_secs(args.wait) + ANSWER_MARGIN,
+            requests: Requests::new(kind, run, number, is_checkout(args.workload).then_some(args.wait)),
             live: load.live.clone(),
             receipts: load.receipts.clone(),
             trace: load.trace.clone(),
@@ -97,10 +75,16 @@ impl Sender {
     /// Sends the next request, and waits for its answer or the timeout.
     pub async fn send(&mut self, due: Instant) -> Sample {
         let sent = Instant::now();
-        let (status, outcome) = match tokio::time::timeout(self.timeout, self.exchange()).await {
-            Ok(Ok((status, outcome))) => (Some(status), outcome),
-            Ok(Err(error)) => (None, Err(error)),
-            Err(_) => (None, Err("no answer in time".into())),
+        let (status, outcome) = match self.requests.send_next(&self.client).await {
+            Ok(answer) => {
+                if let Some(receipts) = &self.receipts
+                    && let Some(receipt) = answer.header("x-receipt")
+                {
+                    receipts.keep(receipt, answer.json()["id"].as_str().unwrap_or_default());
+                }
+                (Some(answer.status), judge(self.workload, &answer))
+            }
+            Err(error) => (None, Err(error_code(&error))),
         };
         let sample = Sample { due, sent, ended: Instant::now(), node: self.node, status, outcome };
         self.live.count(sample.outcome.is_ok());
@@ -111,39 +95,37 @@ impl Sender {
     }
 
     pub fn disconnect(&mut self) {
-        self.connection = None;
-    }
-
-    /// Returns the status and the outcome of the answer, or the reason why none came.
-    async fn exchange(&mut self) -> Result<(u16, Result<(), String>), String> {
-        let mut open = match self.connection.take() {
-            Some(open) => open,
-            None => Connection::open(&self.client).await.map_err(|error| format!("connect: {error}"))?,
-        };
-        let answer =
-            open.exchange(self.requests.next()).await.map_err(|error| format!("connection: {}", error.kind()))?;
-        let status = answer.status;
-        let outcome = judge(self.workload, &answer);
-        if let (Some(receipts), Some(receipt)) = (&self.receipts, &answer.receipt) {
-            receipts.keep(receipt, string_field(answer.body, "id").unwrap_or_default());
-        }
-        if !answer.last {
-            self.connection = Some(open);
-        }
-        Ok((status, outcome))
+        // A clone has no connection yet.
+        self.client = self.client.clone();
     }
 }
 
-pub(super) fn judge(workload: Workload, answer: &Answer<'_>) -> Result<(), String> {
-    if !(200..300).contains(&answer.status) {
-        let code = string_field(answer.body, "code").map(str::to_owned);
+pub(super) fn judge(workload: Workload, answer: &Response) -> Result<(), String> {
+    if !answer.is_success() {
+        let code = answer.json()["code"].as_str().map(str::to_owned);
         return Err(code.unwrap_or_else(|| format!("status {}", answer.status)));
     }
-    let wants_confirmed = matches!(workload, Workload::Checkout | Workload::HotSku | Workload::Basket);
-    if wants_confirmed && find(answer.body, b"\"status\":\"confirmed\"").is_none() {
-        return Err(format!("not confirmed: {}", string_field(answer.body, "status").unwrap_or("no status")));
+    if !is_checkout(workload) {
+        return Ok(());
     }
-    Ok(())
+    match serde_json::from_slice::<Order<'_>>(&answer.body).map_or("no status", |order| order.status) {
+        "confirmed" => Ok(()),
+        other => Err(format!("not confirmed: {other}")),
+    }
+}
+
+/// The name under which the report counts a request without an answer.
+pub(super) fn error_code(error: &node::Error) -> String {
+    match error {
+        node::Error::TimedOut { .. } => "no answer in time".into(),
+        node::Error::Broken { reason, .. } => format!("connection: {reason}"),
+        not_sent => format!("connect: {not_sent}"),
+    }
+}
+
+/// True if a request waits until its order is confirmed.
+fn is_checkout(workload: Workload) -> bool {
+    matches!(workload, Workload::Checkout | Workload::HotSku | Workload::Basket)
 }
 
 #[cfg(test)]
@@ -152,7 +134,8 @@ mod tests {
 
     #[test]
     fn only_a_confirmed_order_is_a_checkout() {
-        let answer = |status, body| Answer { status, body, last: false, receipt: None };
+        let answer =
+            |status, body: &'static [u8]| Response { status, headers: hyper::HeaderMap::new(), body: body.into() };
         let confirmed = br#"{"id":"ord_1","status":"confirmed"}"#;
         assert_eq!(judge(Workload::Checkout, &answer(201, confirmed)), Ok(()));
         let pending = br#"{"id":"ord_1","status":"pending"}"#;
