@@ -36,9 +36,12 @@ pub struct Line {
 impl Line {
     /// The error says what is wrong with the line.
     pub fn read(bytes: &[u8], collection: &str, id_field: &str) -> Result<Self, String> {
-        let text = str::from_utf8(bytes).map_err(|_| "is not in UTF-8; save the file as UTF-8")?;
         // Files that were joined have a byte order mark in their middle.
-        let fields = raw::fields(text.trim_start_matches('\u{feff}')).map_err(|error| malformed(&error))?;
+        let (text, has_errors) = encoding_rs::UTF_8.decode_with_bom_removal(bytes);
+        if has_errors {
+            return Err("is not in UTF-8; save the file as UTF-8".into());
+        }
+        let fields = raw::fields(&text).map_err(|error| malformed(&error))?;
         let is_of_wrapper =
             |field: &Field<'_>| [ID, DOCUMENT, EXPIRES_AT].iter().any(|name| raw::is_named(field, name));
         let (id, document, expires_at) = match raw::value_of(&fields, DOCUMENT) {
@@ -87,7 +90,7 @@ impl Line {
     }
 }
 
-fn malformed(error: &serde_json::Error) -> String {
+pub fn malformed(error: &serde_json::Error) -> String {
     let message = error.to_string();
     match (error.is_data(), error.is_eof(), message.rsplit_once(" at line ")) {
         (true, ..) => "is no JSON object".to_owned(),
