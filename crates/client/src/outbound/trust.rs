@@ -155,11 +155,10 @@ pub(super) fn tls_config(roots: RootCertStore) -> Result<ClientConfig, String> {
 /// Reads all authorities in a file. There must be at least one.
 fn authorities(name: &str, file: &Path) -> Result<RootCertStore, String> {
     let refused = |what: &dyn Display| format!("`{name}` = {}: {what}", file.display());
-    let mut bytes = std::fs::read(file).map_err(|error| refused(&error))?;
-    // PEM is ASCII. This removes a byte order mark, and the zeros of UTF-16.
-    bytes.retain(|byte| byte.is_ascii() && *byte != 0);
+    let bytes = std::fs::read(file).map_err(|error| refused(&error))?;
+    let (text, ..) = encoding_rs::UTF_8.decode(&bytes);
     let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(&bytes) {
+    for certificate in CertificateDer::pem_slice_iter(text.as_bytes()) {
         let certificate =
             certificate.map_err(|error| refused(&format_args!("no certificate in PEM form ({error})")))?;
         roots.add(certificate).map_err(|error| refused(&error))?;

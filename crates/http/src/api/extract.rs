@@ -13,6 +13,7 @@ use axum::{
     extract::{FromRef, FromRequest, Query, Request},
     http::{HeaderMap, Uri, header, request::Parts},
 };
+use encoding_rs::{Encoding, UTF_8};
 use quorate_entity::EntityKey;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -146,12 +147,10 @@ pub(super) fn parse_leniently<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, V
 /// # Errors
 /// 400 if the mark is that of UTF-16.
 pub fn without_bom(bytes: Bytes) -> Result<Bytes, Problem> {
-    match bytes[..] {
-        [0xef, 0xbb, 0xbf, ..] => Ok(bytes.slice(3..)),
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
-            Err(Problem::new(Code::MalformedJson, "the body is in UTF-16; save it as UTF-8"))
-        }
-        _ => Ok(bytes),
+    match Encoding::for_bom(&bytes) {
+        None => Ok(bytes),
+        Some((encoding, length)) if encoding == UTF_8 => Ok(bytes.slice(length..)),
+        Some(_) => Err(Problem::new(Code::MalformedJson, "the body is in UTF-16; save it as UTF-8")),
     }
 }
 
