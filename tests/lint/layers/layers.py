@@ -2,9 +2,9 @@
 
     layers.py REPOSITORY
 
-layers.toml orders the folders and files directly in each crate's `src/`. One may import only those of lower layers.
-`lib.rs` is above all, so a name that it exports again must be imported from where it is defined. Tests are not checked,
-and neither is `stored/`, which reads the old data of all layers.
+layers.toml orders the folders and files directly in a crate's `src/`, or in one of its folders. One may import only
+those of lower layers. `lib.rs` or the folder's `mod.rs` is above all, so a name that it exports again must be imported
+from where it is defined. Tests are not checked, and neither is `stored/`, which reads the old data of all layers.
 """
 
 import sys
@@ -16,36 +16,41 @@ import tree_sitter_rust
 from tree_sitter import Language, Node, Parser
 
 PARSER = Parser(Language(tree_sitter_rust.language()))
-ROOT = "lib"
 STORED = "stored"
 Layers = list[list[str]]
 
 
 def main(repository: Path) -> int:
-    crates: dict[str, Layers] = tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
-    findings = [found for name, layers in crates.items() for found in check(repository / "crates" / name, layers)]
-    print("\n".join(findings) or f"all imports point downwards in {', '.join(crates)}")
+    places: dict[str, Layers] = tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
+    findings: list[str] = []
+    for place, layers in places.items():
+        crate, *folder = place.split("/")
+        findings.extend(check(repository / "crates" / crate, layers, folder))
+    print("\n".join(findings) or f"all imports point downwards in {', '.join(places)}")
     return 1 if findings else 0
 
 
-def check(crate: Path, layers: Layers) -> Iterator[str]:
-    """Yields a line for each fault. `layers` begins with the highest."""
-    source = crate / "src"
-    height = {name: -depth for depth, layer in enumerate([[ROOT], *layers]) for name in layer}
+def check(crate: Path, layers: Layers, folder: list[str]) -> Iterator[str]:
+    """Yields a line for each fault. `layers` begins with the highest. `folder` is a path below `src/`."""
+    source = crate.joinpath("src", *folder)
+    root = "mod.rs" if folder else "lib.rs"
+    height = {name: -depth for depth, layer in enumerate(layers) for name in layer}
     files = [file for file in sorted(source.rglob("*.rs")) if not is_test(file.relative_to(source))]
-    present = {module_of(file.relative_to(source))[0] for file in files} - {STORED}
+    modules = {file: module_of(file.relative_to(source)) for file in files if file != source / root}
+    present = {module[0] for module in modules.values()} - {STORED}
     yield from (f"{source}: layers.toml does not list `{name}`" for name in sorted(present - height.keys()))
     yield from (f"{source}: layers.toml lists `{name}`, which is absent" for name in sorted(height.keys() - present))
-    for file in files:
-        module = module_of(file.relative_to(source))
+    for file, module in modules.items():
         own = module[0]
-        if own == ROOT or own not in height:
+        if own not in height:
             continue
-        for line, name in imports(list(tokens(PARSER.parse(file.read_bytes()).root_node, len(module)))):
-            if name == STORED:
+        found = list(tokens(PARSER.parse(file.read_bytes()).root_node, 0))
+        for line, path in imports(found, folder + module):
+            name = "".join(path[len(folder) : len(folder) + 1])
+            if path[: len(folder)] != folder or name == STORED:
                 continue
             if name not in height:
-                yield f"{file}:{line}: `{own}` imports `{name}` through lib.rs"
+                yield f"{file}:{line}: `{own}` imports `{name}` through {root}"
             elif name != own and height[name] >= height[own]:
                 yield f"{file}:{line}: `{own}` imports `{name}`, which is not below it"
 
@@ -59,7 +64,7 @@ def module_of(file: Path) -> list[str]:
 
 
 def tokens(node: Node, depth: int) -> Iterator[tuple[str, int, int]]:
-    """Yields the text, the line and the module depth of each token, also in macros, without comments and tests."""
+    """Yields each token with its line and its number of inline modules, also in macros, without comments and tests."""
     is_for_tests = False
     for child in node.children:
         text = (child.text or b"").decode()
@@ -77,8 +82,8 @@ def tokens(node: Node, depth: int) -> Iterator[tuple[str, int, int]]:
             yield text, child.start_point.row + 1, depth
 
 
-def imports(found: list[tuple[str, int, int]]) -> Iterator[tuple[int, str]]:
-    """Yields the line and the first name of each path that starts at the crate's root."""
+def imports(found: list[tuple[str, int, int]], module: list[str]) -> Iterator[tuple[int, list[str]]]:
+    """Yields the line and the path from the crate's root of each name that `crate` or `super` begins."""
     texts = [text for text, _, _ in found] + [""]
     for at, (text, line, depth) in enumerate(found):
         if text not in ("crate", "$crate", "super") or texts[at + 1] != "::" or texts[at - 2 : at] == ["super", "::"]:
@@ -86,22 +91,23 @@ def imports(found: list[tuple[str, int, int]]) -> Iterator[tuple[int, str]]:
         supers = 0
         while texts[at + 2 * supers : at + 2 * supers + 2] == ["super", "::"]:
             supers += 1
-        if supers in (0, depth):
-            yield from ((line, name) for name in first_names(texts, at + 2 * max(supers, 1)))
+        start = module[: len(module) + depth - supers] if supers else []
+        yield from ((line, start + path) for path in paths(texts, at + 2 * max(supers, 1)))
 
 
-def first_names(texts: list[str], at: int) -> Iterator[str]:
-    """Yields `a` for `a::b`, and `a` and `c` for `{a::b, c::{d, e}}`."""
+def paths(texts: list[str], at: int) -> Iterator[list[str]]:
+    """Yields `[a, b]` for `a::b`, and `[a]`, `[c, d]` and `[c, e]` for `{a, c::{d, e}}`."""
     if texts[at] != "{":
-        yield texts[at]
+        rests = paths(texts, at + 2) if texts[at + 1] == "::" else [[]]
+        yield from ([texts[at], *rest] for rest in rests)
         return
     braces = 0
-    for text, following in zip(texts[at:], texts[at + 1 :]):
-        braces += (text == "{") - (text == "}")
+    for index in range(at, len(texts) - 1):
+        braces += (texts[index] == "{") - (texts[index] == "}")
         if braces == 0:
             return
-        if braces == 1 and text in ("{", ",") and following != "}":
-            yield following
+        if braces == 1 and texts[index] in ("{", ",") and texts[index + 1] != "}":
+            yield from paths(texts, index + 1)
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ def findings(tmp_path, files):
     for name, text in {"lib.rs": "", "high/mod.rs": "", "beside.rs": "", "low/mod.rs": "", **files}.items():
         (tmp_path / "src" / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / "src" / name).write_text(text)
-    return [line.split(": ", 1)[1] for line in check(tmp_path, [["high"], ["low", "beside"]])]
+    return [line.split(": ", 1)[1] for line in check(tmp_path, [["high"], ["low", "beside"]], [])]
 
 
 @pytest.mark.parametrize(
@@ -50,3 +50,19 @@ def test_imports_within_a_layer_and_through_the_root_are_found(tmp_path):
 
 def test_a_new_folder_needs_a_layer(tmp_path):
     assert findings(tmp_path, {"new/mod.rs": ""}) == ["layers.toml does not list `new`"]
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("use super::high::A;", ["`low` imports `high`, which is not below it"]),
+        ("use crate::{other::B, part::{high::A}};", ["`low` imports `high`, which is not below it"]),
+        ("use super::Part;", ["`low` imports `Part` through mod.rs"]),
+        ("use crate::{high::A, other::high};", []),
+    ],
+)
+def test_a_folder_has_layers_of_its_own(tmp_path, text, expected):
+    (tmp_path / "src" / "part").mkdir(parents=True)
+    for name, content in {"mod.rs": "use high::A;", "high.rs": "use super::low;", "low.rs": text}.items():
+        (tmp_path / "src" / "part" / name).write_text(content)
+    assert [line.split(": ", 1)[1] for line in check(tmp_path, [["high"], ["low"]], ["part"])] == expected
