@@ -173,8 +173,8 @@ async fn limits_of_the_root_apply_although_the_bundle_has_the_intermediate_autho
         (2, "\nnameConstraints=critical,permitted;DNS:other.example", whole, Some("certificate")),
         (-1, "", whole, no_root),
         (-1, "", &["other", "top", "middle"], no_root),
-        (2, "", &["middle"], no_root),
-        (2, "", &["other", "middle"], no_root),
+        (2, "", &["middle"], None),
+        (2, "", &["other", "middle"], None),
     ] {
         clients.write("limits", 0o600, format!("{AUTHORITY}{of_root}"));
         let words = format!("x509 -req -in top.csr -days {days} -signkey top.key -extfile limits -out top.crt");

@@ -156,7 +156,8 @@ pub(super) fn tls_config(roots: RootCertStore) -> Result<ClientConfig, String> {
 fn authorities(name: &str, file: &Path) -> Result<RootCertStore, String> {
     let refused = |what: &dyn Display| format!("`{name}` = {}: {what}", file.display());
     let bytes = std::fs::read(file).map_err(|error| refused(&error))?;
-    let (text, ..) = encoding_rs::UTF_8.decode(&bytes);
+    // Files that were joined have a byte order mark in their middle.
+    let text = encoding_rs::UTF_8.decode(&bytes).0.replace('\u{feff}', "");
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(text.as_bytes()) {
         let certificate =

@@ -23,7 +23,7 @@ pub(super) struct Trust {
 
 #[derive(Debug)]
 pub(super) struct Authorities {
-    /// The self-signed certificates. As in libpq, a chain must end at one of them.
+    /// The certificates at which a chain must end: those whose issuer is not another certificate of the file.
     pub roots: Vec<CertificateDer<'static>>,
     /// The other certificates. They only complete the chain that the server sends.
     pub intermediates: Vec<CertificateDer<'static>>,
@@ -54,23 +54,16 @@ impl Trust {
     }
 
     pub fn load(&self) -> Result<Authorities, String> {
-        let mut certificates: Vec<CertificateDer<'static>> = match &self.roots {
+        let certificates: Vec<CertificateDer<'static>> = match &self.roots {
             Some(file) => objects("sslrootcert", file)?,
             None => rustls_native_certs::load_native_certs().certs,
         };
         if certificates.is_empty() {
             return Err("this system has no certificate authorities; name the server's in sslrootcert".into());
         }
-        // rustls ignores the dates of a root.
-        certificates.retain(|der| parse(der).is_ok_and(|parsed| parsed.validity().is_valid()));
-        let is_root = |der: &CertificateDer<'_>| {
-            parse(der).is_ok_and(|parsed| parsed.subject().as_raw() == parsed.issuer().as_raw())
-        };
-        let (roots, intermediates): (Vec<_>, Vec<_>) = certificates.into_iter().partition(is_root);
+        let (roots, intermediates) = valid_roots_and_others(&certificates);
         if roots.is_empty() {
-            return Err("sslrootcert has no valid root: it is missing, has expired, or is not valid yet; add the \
-                        self-signed certificate of the server's root authority"
-                .into());
+            return Err("sslrootcert has no valid root: its certificate has expired, or is not valid yet".into());
         }
         let mut lists = self.list.as_ref().map(|file| objects("sslcrl", file)).transpose()?.unwrap_or_default();
         if let Some(directory) = &self.list_directory {
@@ -80,6 +73,22 @@ impl Trust {
         }
         Ok(Authorities { roots, intermediates, lists })
     }
+}
+
+/// rustls ignores the dates and the issuer of a root. So an authority is no root if its issuer is there, even an expired one.
+fn valid_roots_and_others(
+    certificates: &[CertificateDer<'static>],
+) -> (Vec<CertificateDer<'static>>, Vec<CertificateDer<'static>>) {
+    let parsed: Vec<_> = certificates.iter().filter_map(|der| Some((der, parse(der).ok()?))).collect();
+    let mut roots = Vec::new();
+    let mut others = Vec::new();
+    for (der, certificate) in parsed.iter().filter(|(_, certificate)| certificate.validity().is_valid()) {
+        let issuer = certificate.issuer().as_raw();
+        let has_other_issuer = issuer != certificate.subject().as_raw()
+            && parsed.iter().any(|(_, other)| other.subject().as_raw() == issuer);
+        if has_other_issuer { &mut others } else { &mut roots }.push((*der).clone());
+    }
+    (roots, others)
 }
 
 pub(super) fn unusable(parameter: &str, file: &Path, reason: impl std::fmt::Display) -> String {
