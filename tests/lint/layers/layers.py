@@ -45,14 +45,16 @@ def check(crate: Path, layers: Layers, folder: list[str]) -> Iterator[str]:
         if own not in height:
             continue
         found = list(tokens(PARSER.parse(file.read_bytes()).root_node, 0))
-        for line, path in imports(found, folder + module):
-            name = "".join(path[len(folder) : len(folder) + 1])
-            if path[: len(folder)] != folder or name == STORED:
-                continue
+        inside = [(line, path[len(folder) :]) for line, path in imports(found, folder + module) if is_in(folder, path)]
+        for line, name in dict.fromkeys((line, path[0]) for line, path in inside if path[0] != STORED):
             if name not in height:
                 yield f"{file}:{line}: `{own}` imports `{name}` through {root}"
             elif name != own and height[name] >= height[own]:
                 yield f"{file}:{line}: `{own}` imports `{name}`, which is not below it"
+
+
+def is_in(folder: list[str], path: list[str]) -> bool:
+    return len(path) > len(folder) and path[: len(folder)] == folder
 
 
 def is_test(file: Path) -> bool:

@@ -3,9 +3,9 @@
 //! BOUNDED-CAUSES: the chain of effects after one command has a limited length, fills a limited part of an outbox, and
 //! takes turns with other chains. Each effect contains its [`CausalChain`], so that its owner can
 //!
-//! - give up a tell behind a longer chain than `shard.chain_max` ([`crate::owner::outbox`]),
-//! - hold back commands that add effects while `shard.outbox_per_cause` of their chain wait ([`crate::owner::actor`]),
-//! - deliver the effects of different chains in turn ([`crate::owner::turns`]).
+//! - give up a tell behind a longer chain than `shard.chain_max` ([`crate::owner::delivery`]),
+//! - hold back commands that add effects while `shard.outbox_per_cause` of their chain wait ([`crate::owner::entities`]),
+//! - deliver the effects of different chains in turn ([`crate::owner::outbox`]).
 //!
 //! A wait for a time or for a task ends a chain: an effect that repeats every minute may do so forever.
 
