@@ -205,7 +205,7 @@ impl EntityActor {
         } else {
             0
         };
-        let broken = !session.machine.examine(key, version, &state);
+        let broken = !session.machine.auditor().examine(&session.machine, key, version, &state);
         if version > 0
             && let Some(bytes) = session.machine.large_state_bytes(key)
         {
@@ -260,7 +260,7 @@ impl EntityActor {
         if self.has_unknown_event {
             return Err(Unavailable::owner_too_old(&self.key, "it cannot read one of the entity's events"));
         }
-        if self.broken || self.session.machine.is_frozen(&self.key) {
+        if self.broken || self.session.machine.auditor().is_frozen(&self.key) {
             return Err(Unavailable::Frozen { key: self.key.to_string() });
         }
         if self.session.machine.is_stopped(&self.key) {

@@ -263,12 +263,12 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
     match ask {
         Ask::Tasks { after, limit } => Ok(Answer::Tasks(waiting_tasks(session, after, page(limit)))),
         Ask::DeadLetters { after, limit } => {
-            let letters = machine.look(|state| state.letters_after(after, page(limit)))?;
+            let letters = machine.look(|state| state.letters.after(&state.overlay, after, page(limit)))?;
             let letters = letters.into_iter().map(|(number, letter)| letter_status(session.shard, number, letter).0);
             Ok(Answer::DeadLetters(letters.collect()))
         }
         Ask::DeadLetter { number } => {
-            let letter = machine.look(|state| state.letter(number))?;
+            let letter = machine.look(|state| state.letters.read(&state.overlay, number))?;
             Ok(Answer::DeadLetter(letter.map(|letter| letter_status(session.shard, number, letter))))
         }
         Ask::Resolve { number, resolution, idempotency } => resolve(session, number, resolution, idempotency).await,
@@ -430,7 +430,9 @@ pub(super) async fn discard_letters(session: &Session, numbers: &[u64]) -> Resul
 
 /// The command that tells an entity that its task was discarded, if it wants one.
 fn discard_notice(session: &Session, number: u64) -> Result<Option<Versioned>, Error> {
-    let Some(letter) = session.machine.look(|state| state.letter(number))? else { return Ok(None) };
+    let Some(letter) = session.machine.look(|state| state.letters.read(&state.overlay, number))? else {
+        return Ok(None);
+    };
     let (from, delivery) = (letter.outgoing.from, letter.outgoing.delivery);
     let Delivery::Task(QueuedTask { task, .. }) = delivery else { return Ok(None) };
     let Some(entity_type) = session.machine.registry().entity_type(&from.entity_type) else { return Ok(None) };

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     features::Feature,
     replica::{
-        applied::{AppliedState, Delivery, ListedId, RejectedTell, dead_letters::shorten},
+        applied::{AppliedState, Delivery, ListedId, RejectedTell, Timers, dead_letters::shorten},
         entry::{Change, Item},
         registry::{EntityType, json::variant_name},
     },
@@ -88,10 +88,10 @@ pub(super) fn answer(session: &Session, ask: InspectorAsk) -> Result<InspectorAn
     let machine = &session.machine;
     Ok(match ask {
         InspectorAsk::Ids { entity_type, after, limit } => {
-            InspectorAnswer::Ids(machine.ids_after(&entity_type, &after, (PAGE_MAX + 1).min(limit as usize))?)
+            InspectorAnswer::Ids(ListedId::after(machine, &entity_type, &after, (PAGE_MAX + 1).min(limit as usize))?)
         }
         InspectorAsk::Refusals(key) => InspectorAnswer::Refusals(Refusals {
-            is_frozen: machine.is_frozen(&key),
+            is_frozen: machine.auditor().is_frozen(&key),
             is_stopped: machine.is_stopped(&key),
             rejected_tells: machine.look(|state| state.rejected_tells.of(&state.overlay, &key))?,
         }),
@@ -127,11 +127,11 @@ pub(super) fn rejected_tell(
 fn pending(state: &AppliedState, key: &EntityKey) -> Result<(StoredPending, Vec<u64>), Error> {
     let mut found = StoredPending::default();
     let mut jobs = Vec::new();
-    for (at_ms, timer) in state.timers_of(key, PENDING_MAX + 1)? {
+    for (at_ms, timer) in Timers::of(&state.overlay, key, PENDING_MAX + 1)? {
         let command = shown_command(state, key, &timer.command)?;
         found.timers.push(PendingTimer { name: timer.name, at_ms, command });
     }
-    for (number, outgoing) in &state.outbox {
+    for (number, outgoing) in state.outbox.iter() {
         let from = &outgoing.from;
         match &outgoing.delivery {
             Delivery::Tell { to, command } if (from == key || to == key) && found.tells.len() <= PENDING_MAX => {
@@ -147,6 +147,6 @@ fn pending(state: &AppliedState, key: &EntityKey) -> Result<(StoredPending, Vec<
 
 /// The effects of an erased entity can outlive it, and their commands may have its data.
 fn shown_command(state: &AppliedState, sender: &EntityKey, command: &Versioned) -> Result<Option<Versioned>, Error> {
-    let is_shown = command.bytes.len() <= COMMAND_BYTES_MAX && state.version_of(sender)? > 0;
+    let is_shown = command.bytes.len() <= COMMAND_BYTES_MAX && state.entity_reader().version_of(sender)? > 0;
     Ok(is_shown.then(|| command.clone()))
 }

@@ -55,7 +55,7 @@ impl ShardHost {
 
     /// Walks the list after the rebuilds that its rows wait for, and once more if its entries have waited for some.
     async fn walk_rebuilt(&self, asked: &ListQuery) -> Result<ListPart, Unavailable> {
-        let outdated = self.machine().look(|state| state.rebuilds_before_lists(&asked.entity_type));
+        let outdated = self.machine().look(|state| state.entities.rebuilds_before_lists(&asked.entity_type));
         self.rebuilt(&outdated).await?;
         let part = self.walk(asked).await?;
         let without_state: Vec<EntityKey> = part
@@ -79,7 +79,7 @@ impl ShardHost {
         let look = |asked: &ListQuery, room: Room| {
             self.machine().look_mut(|state| {
                 let part = state.list(asked, room).map_err(unreadable)?;
-                state.unlisted.check(&asked.entity_type).map(|()| part)
+                state.lists.unlisted.check(&asked.entity_type).map(|()| part)
             })
         };
         collect(asked, look).await

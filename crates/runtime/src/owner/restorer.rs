@@ -81,7 +81,8 @@ impl ShardHost {
     }
 
     async fn add_chunks(&self, backup: BackupId, chunks: Vec<(u64, Bytes)>) -> Result<Outcome, ProposeError> {
-        let refusal = chunks.iter().find_map(|(_, chunk)| self.machine().look(|state| state.refusal(backup, chunk)));
+        let refusal =
+            chunks.iter().find_map(|(_, chunk)| self.machine().look(|state| state.restores.refusal(backup, chunk)));
         if let Some(refused) = refusal {
             return Ok(refused);
         }

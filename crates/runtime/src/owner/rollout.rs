@@ -68,7 +68,8 @@ impl UnreadCommands {
 }
 
 pub(super) fn unreadable(session: &Session) -> Vec<Unreadable> {
-    let mut entities: Vec<EntityKey> = session.machine.look(|state| state.with_unknown_events().cloned().collect());
+    let mut entities: Vec<EntityKey> =
+        session.machine.look(|state| state.entities.with_unknown_events().cloned().collect());
     entities.sort_unstable();
     let event = |entity| {
         let error = "the owner's build cannot decode it".into();

@@ -179,8 +179,8 @@ impl OwnedShard {
     ) -> Result<Option<(u64, R)>, Unavailable> {
         EntityKey::check_id(id).map_err(invalid)?;
         let found = self.0.machine.look(|state| {
-            let key = state.shared_key(KeyRef { entity_type: E::TYPE, id });
-            state.with_entity(&key, |entity| {
+            let key = state.entities.shared_key(KeyRef { entity_type: E::TYPE, id });
+            state.entity_reader().with_entity(&key, |entity| {
                 Ok(match &entity.state {
                     _ if entity.version == 0 => Ok(None),
                     Some(state) => Ok(state.downcast_ref::<E::State>().map(|state| (entity.version, look(state)))),
@@ -258,7 +258,8 @@ impl OwnedShard {
         limit: usize,
     ) -> Result<Vec<(EffectId, EntityKey, u64)>, Unavailable> {
         let after = after.map_or(0, |after| after.number);
-        let letters = self.0.machine.look(|state| state.letters_after(after, limit)).map_err(unreadable)?;
+        let letters =
+            self.0.machine.look(|state| state.letters.after(&state.overlay, after, limit)).map_err(unreadable)?;
         let id = |number| EffectId { shard: self.id(), number };
         Ok(letters.into_iter().map(|(number, letter)| (id(number), letter.outgoing.from, letter.at_ms)).collect())
     }

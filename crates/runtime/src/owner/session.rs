@@ -383,7 +383,7 @@ impl Session {
         if request.cause != Cause::Client || is_lease(&request.key) {
             return Ok(None);
         }
-        if self.machine.look(|state| state.is_outbox_full(self.options.outbox, self.outbox_bytes_max)) {
+        if self.machine.look(|state| state.outbox.is_full(self.options.outbox, self.outbox_bytes_max)) {
             return Err("shard.outbox");
         }
         if self.machine.dirty_bytes() >= self.dirty_bytes_max {

@@ -1,13 +1,17 @@
 //! A replica's applied state: its parts, their loading, and their checkpoints. [`items`] changes them.
 //!
+//! Each part owns its fields, and gets the rows as a parameter. Work on several parts is done by a *writer*, which
+//! borrows only those.
+//!
 //! DETERMINISTIC-APPLY: this module reads no clock and draws no random numbers. The result of an item depends only on
 //! the item and the state, so all replicas end up with the same state.
 
 mod answers;
 pub mod dead_letters;
+mod effects;
 mod entities;
+mod erased;
 pub mod feed;
-mod history;
 pub mod hold;
 mod inspector;
 mod items;
@@ -16,9 +20,12 @@ mod received;
 mod rejected_tells;
 mod stopped;
 mod timers;
+mod transfers;
 
 pub use answers::Answers;
-pub use entities::{Entity, EntityRecord, EventRecord, Rebuild, changed_at_ms, without_state};
+pub use entities::{
+    Entity, EntityCache, EntityReader, EntityRecord, EntityWriter, EventRecord, Rebuild, changed_at_ms, without_state,
+};
 pub use inspector::ListedId;
 pub use outbox::{Delivery, Outgoing, QueuedTask};
 pub use rejected_tells::RejectedTell;
@@ -28,24 +35,27 @@ use super::{
     applied_entries::{AppliedEntryIndex, LogPlace},
     entry::Proposal,
     integrity::running_hash::RunningHash,
-    lists,
+    lists::{self, Indexes, ListPart, ListQuery, Lists, Room},
     registry::Registry,
     rows::{decode, encode, keys, overlay::Overlay},
-    transfer::{backup::Restores, moving::Moving},
+    transfer::{
+        backup::Restores,
+        moving::{Moving, tracking},
+    },
 };
 use crate::replication::{self, Position};
-use foldhash::HashMap;
+use dead_letters::DeadLetters;
+use effects::EffectWriter;
+use feed::AppliedFeed;
 use hold::ShardHold;
-use outbox::OutboxIndex;
+use outbox::Outbox;
 use quorate_entity::{EntityKey, GroupId, Versioned, codec};
 use quorate_storage::{Error, Storage};
 use received::ReceivedTells;
 use rejected_tells::RejectedTells;
 use serde::{Deserialize, Serialize};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::sync::Arc;
+use stopped::Stopped;
 pub(crate) use timers::Timers;
 
 /// Progress and counters, written with every checkpoint.
@@ -68,43 +78,29 @@ pub fn checkpointed_index(storage: &Arc<dyn Storage>, group: GroupId) -> Result<
     Ok(meta.and_then(|meta| meta.progress.position).map_or(0, |position| position.index))
 }
 
-/// Each part keeps its own fields private.
 pub struct AppliedState {
     pub overlay: Overlay,
     pub meta: Meta,
     pub registry: Arc<Registry>,
     pub applied_entries: AppliedEntryIndex,
     /// The entry that is being applied.
-    current_entry: LogPlace,
+    pub(super) current_entry: LogPlace,
     /// True from the beginning of an entry to its end. It stays true if the entry fails.
     is_in_entry: bool,
 
-    pub entities: HashMap<EntityKey, Entity>,
-    rebuilds: entities::PendingRebuilds,
-    /// The event that is being folded.
-    event: Versioned,
-    /// Entities that an operator has stopped.
-    pub stopped: BTreeSet<EntityKey>,
+    pub entities: EntityCache,
+    pub stopped: Stopped,
     pub(crate) answers: Answers,
 
-    /// The effects that wait for delivery, by their numbers.
-    pub outbox: BTreeMap<u64, Outgoing>,
-    outbox_index: OutboxIndex,
-    /// Numbers of the dead letters.
-    pub letters: BTreeSet<u64>,
-    /// Those of `letters` that are in [`dead_letters::Pool::Tasks`].
-    task_letters: BTreeSet<u64>,
+    pub outbox: Outbox,
+    pub letters: DeadLetters,
     pub(crate) timers: Timers,
     pub(crate) received: ReceivedTells,
     pub(crate) rejected_tells: RejectedTells,
 
-    /// Versions of the stored list rows. Written with a checkpoint if they changed.
-    pub lists: lists::Versions,
-    pub lists_changed: bool,
-    pub(super) unwritten_rows: lists::UnwrittenRows,
-    pub(crate) unlisted: lists::Unlisted,
-    pub(crate) indexes: lists::Indexes,
-    pub(crate) feed: feed::AppliedFeed,
+    pub(crate) lists: Lists,
+    pub(crate) indexes: Indexes,
+    pub(crate) feed: AppliedFeed,
 
     pub restores: Restores,
     pub(crate) hold: ShardHold,
@@ -125,41 +121,35 @@ impl AppliedState {
         overlay.running_hash = RunningHash::open(running_hash);
         let applied_entries = AppliedEntryIndex::open(&overlay, applied_index)?;
         let hold = overlay.value(keys::HOLD)?.unwrap_or_default();
+        let restores = Restores::load(&overlay)?;
+        let moving = Moving::load(&mut overlay)?;
+        let mut feed = AppliedFeed::default();
+        feed.load(&overlay, applied_index.map_or(0, |index| index + 1))?;
         let mut state = Self {
             overlay,
             meta,
             registry,
-            outbox: BTreeMap::new(),
-            outbox_index: OutboxIndex::default(),
-            letters: BTreeSet::new(),
-            task_letters: BTreeSet::new(),
-            stopped: BTreeSet::new(),
-            timers: Timers::default(),
-            answers: Answers::default(),
-            lists: lists::Versions::new(),
-            lists_changed: false,
-            unlisted: lists::Unlisted::default(),
-            indexes: lists::Indexes::default(),
-            unwritten_rows: lists::UnwrittenRows::default(),
             applied_entries,
             current_entry: LogPlace::default(),
             is_in_entry: false,
-            event: Versioned { version: 0, bytes: Vec::new() },
-            restores: Restores::default(),
-            hold,
-            moving: Moving::default(),
-            feed: feed::AppliedFeed::default(),
-            entities: HashMap::default(),
-            rebuilds: entities::PendingRebuilds::default(),
+            entities: EntityCache::default(),
+            stopped: Stopped::default(),
+            answers: Answers::default(),
+            outbox: Outbox::default(),
+            letters: DeadLetters::default(),
+            timers: Timers::default(),
             received: ReceivedTells::default(),
             rejected_tells: RejectedTells::default(),
+            lists: Lists::default(),
+            indexes: Indexes::default(),
+            feed,
+            restores,
+            hold,
+            moving,
         };
-        state.load_restores()?;
-        state.load_moving()?;
-        state.load_feed()?;
         state.load()?;
-        state.load_indexes()?;
-        state.open_lists()?;
+        state.indexes = Indexes::load(&state.overlay)?;
+        lists::open(&mut state.entity_writer())?;
         Ok(state)
     }
 
@@ -167,11 +157,9 @@ impl AppliedState {
     /// the times of the next timer and of the next expiry.
     pub fn load(&mut self) -> Result<(), Error> {
         self.received.write(&mut self.overlay);
-        self.letters.clear();
-        self.task_letters.clear();
-        self.load_outbox()?;
-        self.load_letters()?;
-        self.load_stopped()?;
+        self.outbox = Outbox::load(&self.overlay, self.meta.next_effect)?;
+        self.letters = DeadLetters::load(&self.overlay)?;
+        self.stopped = Stopped::load(&self.overlay)?;
         self.received = ReceivedTells::load(&self.overlay)?;
         self.rejected_tells = RejectedTells::load(&self.overlay)?;
         self.answers = Answers::load(&self.overlay)?;
@@ -200,9 +188,9 @@ impl AppliedState {
 
     /// Ends the log entry.
     pub fn end(&mut self) -> Result<(), Error> {
-        self.write_effects()?;
-        self.write_feed_row()?;
-        self.write_tracked(self.current_entry.index)?;
+        self.outbox.write(&mut self.overlay, self.meta.next_effect)?;
+        self.feed.write_row(&mut self.overlay, self.current_entry.index)?;
+        tracking::write_tracked(&mut self.overlay, self.current_entry.index)?;
         self.applied_entries.record(self.current_entry);
         self.overlay.running_hash.end(self.current_entry);
         self.meta.progress.position = Some(Position { term: self.current_entry.term, index: self.current_entry.index });
@@ -222,15 +210,64 @@ impl AppliedState {
 
     /// Writes all changes into the overlay, so that overlay and store contain the complete state.
     pub fn settle(&mut self) -> Result<(), Error> {
-        self.write_effects()?;
+        self.outbox.write(&mut self.overlay, self.meta.next_effect)?;
         self.received.write(&mut self.overlay);
-        self.update_rows();
-        self.write_entities()?;
-        if std::mem::take(&mut self.lists_changed) | self.unlisted.take_changed() {
-            let lists = encode(&self.complete_lists())?;
-            self.overlay.local().put(keys::LISTS, lists);
-        }
-        Ok(())
+        self.entity_writer().settle()
+    }
+
+    pub fn entity_reader(&self) -> EntityReader<'_> {
+        EntityReader { overlay: &self.overlay, registry: &self.registry, cache: &self.entities }
+    }
+
+    pub fn entity_writer(&mut self) -> EntityWriter<'_> {
+        self.indexes_and_entities().1
+    }
+
+    fn indexes_and_entities(&mut self) -> (&mut Indexes, EntityWriter<'_>) {
+        let Self { overlay, registry, entities: cache, lists, rejected_tells, indexes, .. } = self;
+        (indexes, EntityWriter { overlay, registry, cache, lists, rejected_tells })
+    }
+
+    fn effect_writer(&mut self) -> EffectWriter<'_> {
+        let Self { overlay, meta, outbox, letters, timers, answers, entities, current_entry, .. } = self;
+        EffectWriter { overlay, meta, outbox, letters, timers, answers, entities, current_entry }
+    }
+
+    /// The index that the next log entry gets.
+    pub fn next_index(&self) -> u64 {
+        self.meta.progress.position.map_or(0, |position| position.index + 1)
+    }
+
+    /// The index that the feed's row of the next log entry gets.
+    pub(crate) fn next_feed_index(&self) -> u64 {
+        self.feed.index_of(self.next_index())
+    }
+
+    /// The lowest number of a tell in the outbox, or the next number if there is none. Receivers ignore lower numbers, so
+    /// a late copy of a dead letter has no effect. Tasks do not count, because they can wait for months.
+    pub fn first_waiting_tell(&self) -> u64 {
+        self.outbox.first_tell().unwrap_or(self.meta.next_effect + 1)
+    }
+
+    /// The highest version that an erased entity of this type has had; 0 if there is none.
+    pub(crate) fn erased_version(&self, entity_type: &str) -> Result<u64, Error> {
+        erased::version(&self.overlay, entity_type)
+    }
+
+    /// Reads the next rows of a list, with the states of their entities.
+    pub fn list(&mut self, asked: &ListQuery, room: Room) -> Result<ListPart, Error> {
+        let applied_index = self.meta.progress.position.map_or(0, |position| position.index);
+        lists::read(&mut self.entity_writer(), applied_index, asked, room)
+    }
+
+    /// See [`EntityCache::shrink`].
+    pub fn shrink_cache(&mut self, max: usize) {
+        self.entities.shrink(max);
+    }
+
+    /// See [`EntityWriter::encoded_state`].
+    pub fn encoded_state(&mut self, key: &EntityKey) -> Result<(u64, Option<Versioned>), Error> {
+        self.entity_writer().encoded_state(key)
     }
 }
 

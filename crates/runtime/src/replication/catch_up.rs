@@ -3,21 +3,22 @@
 //! The target is the first commit position that a leader tells the replica. It never moves, so a follower reaches it
 //! under any load. It covers everything that was committed before the replica was opened.
 
-use super::{
-    Group,
-    types::{Types, position},
-};
+use super::types::{Types, position};
 use openraft::raft::AppendEntriesRequest;
+use std::sync::OnceLock;
 
-impl Group {
-    /// True if this replica has applied the first commit position that a leader has told it since it was opened.
-    pub(crate) fn has_caught_up(&self) -> bool {
-        self.catch_up_target.get().is_some_and(|target| self.lag().applied_index >= *target)
+#[derive(Default)]
+pub(super) struct CatchUp(OnceLock<u64>);
+
+impl CatchUp {
+    /// `None` until a leader has told its commit position.
+    pub fn target(&self) -> Option<u64> {
+        self.0.get().copied()
     }
 
     /// Records the commit position of this replica's leader. Only the first call counts.
-    pub(super) fn note_leader_commit(&self, index: u64) {
-        self.catch_up_target.get_or_init(|| index);
+    pub fn note_leader_commit(&self, index: u64) {
+        self.0.get_or_init(|| index);
     }
 }
 

@@ -1,7 +1,20 @@
 //! Decides when a replica stands for election, and answers the requests of other candidates.
 
-use super::{Group, RpcKind, messages::Candidacy, types::Types};
-use openraft::raft::VoteResponse;
+use super::{
+    Leadership, Machine, Position, RpcKind,
+    group::RaftOf,
+    log_store::VotedTerm,
+    messages::Candidacy,
+    quiet::Quiet,
+    rest::Rest,
+    types::{Types, position},
+};
+use openraft::{
+    async_runtime::watch::WatchReceiver,
+    raft::{TransferLeaderRequest, VoteRequest, VoteResponse},
+};
+use parking_lot::Mutex;
+use quorate_entity::{GroupId, NodeId};
 use std::{
     io,
     sync::{
@@ -10,6 +23,7 @@ use std::{
     },
     time::Duration,
 };
+use tokio::sync::watch;
 
 /// Counts the pre-votes that this replica has granted to nodes with a lower id. Cheap to clone.
 ///
@@ -24,7 +38,23 @@ impl Rivals {
     }
 }
 
-impl Group {
+/// A replica's part in the elections of its group.
+pub(super) struct Elections {
+    pub group: GroupId,
+    pub me: NodeId,
+    pub raft: RaftOf,
+    pub quiet: Quiet,
+    pub machine: Arc<dyn Machine>,
+    pub rest: Rest,
+    pub voted_term: VotedTerm,
+    pub rivals: Rivals,
+    /// The end of the log before a purge emptied this replica.
+    pub former_log_end: Option<Position>,
+    /// True while a new replica leaves the first election to another one.
+    pub awaits_turn: Mutex<bool>,
+}
+
+impl Elections {
     /// Starts an election without waiting for the timeout. The pre-vote makes this harmless while the other replicas
     /// still hear from a leader.
     pub async fn elect(&self) {
@@ -32,22 +62,21 @@ impl Group {
             return;
         }
         if let Err(error) = self.raft.trigger().elect(true).await {
-            tracing::debug!(group = self.id().0, %error, "cannot stand for election");
+            tracing::debug!(group = self.group.0, %error, "cannot stand for election");
         }
     }
 
     /// Lets a new replica stand for election when `turn` ends. It starts no election before, unless it has had a leader.
-    pub(crate) async fn elect_after(&self, turn: impl Future<Output = ()>) {
+    pub async fn elect_after(&self, mut leadership: watch::Receiver<Leadership>, turn: impl Future<Output = ()>) {
         *self.awaits_turn.lock() = true;
-        self.switch_election_timer();
-        let mut leadership = self.leadership();
+        self.switch_timer();
         let is_my_turn = tokio::select! {
             biased;
             _ = leadership.wait_for(|now| now.leader.is_some()) => false,
             () = turn => true,
         };
         *self.awaits_turn.lock() = false;
-        self.switch_election_timer();
+        self.switch_timer();
         if is_my_turn {
             self.elect().await;
         }
@@ -55,7 +84,7 @@ impl Group {
 
     /// Runs openraft's election timer only while this replica may stand. On a leader, the timer starts an election only
     /// after a transfer has failed.
-    pub(super) fn switch_election_timer(&self) {
+    pub fn switch_timer(&self) {
         // The lock keeps an outdated decision from replacing a newer one.
         let awaits_turn = self.awaits_turn.lock();
         let has_leader = self.rest.follows(self.voted_term.get(), self.rest.election_min);
@@ -68,11 +97,7 @@ impl Group {
     }
 
     /// Answers a request for a vote or a pre-vote.
-    pub(super) async fn answer_candidate(
-        &self,
-        kind: RpcKind,
-        candidacy: Candidacy,
-    ) -> io::Result<VoteResponse<Types>> {
+    pub async fn answer_candidate(&self, kind: RpcKind, candidacy: Candidacy) -> io::Result<VoteResponse<Types>> {
         let own = self.raft.with_raft_state(|state| *state.vote_ref()).await.map_err(io::Error::other)?;
         let request = candidacy.into_request(own);
         if request.leadership_transfer_from.is_none()
@@ -88,9 +113,57 @@ impl Group {
         }
         let candidate = request.vote.leader_id.voted_for;
         let response = self.quiet.run(self.raft.pre_vote(request)).await.map_err(io::Error::other)?;
-        if response.vote_granted && candidate < self.me().0 {
-            self.network.rivals.0.fetch_add(1, Ordering::SeqCst);
+        if response.vote_granted && candidate < self.me.0 {
+            self.rivals.0.fetch_add(1, Ordering::SeqCst);
         }
         Ok(response)
+    }
+
+    /// True if a lease keeps this follower from elections, and [`Self::end_lease`] can end it.
+    pub fn may_end_lease(&self) -> bool {
+        self.rest.is_allowed && self.rest.follows(self.voted_term.get(), Duration::ZERO)
+    }
+
+    /// Ends this follower's leases for a leader that has crashed. An election succeeds once a majority has done so. The
+    /// next request of that leader renews them. With [`super::Options::leader_leases`] they stay, because a firewall can refuse
+    /// connections to a leader that still serves reads.
+    pub async fn end_lease(&self, leader: NodeId) {
+        let vote = self.raft.server_metrics().borrow_watched().vote;
+        if !self.rest.is_allowed || vote.leader_id.voted_for != leader.0 {
+            return;
+        }
+        self.rest.end_lease(vote.leader_id.term);
+        // openraft ends its lease for any transfer, and only the node that the transfer names starts an election.
+        let to_itself = TransferLeaderRequest::new(vote, leader.0, None);
+        // A replica that has stopped has no lease.
+        let _ = self.quiet.run(self.raft.handle_transfer_leader(to_itself)).await;
+    }
+
+    /// The answer to a candidate, if a lease forbids this replica to vote.
+    pub fn refusal_to_vote(&self) -> Option<VoteResponse<Types>> {
+        let last_log = self.raft.data_metrics().borrow_watched().last_log;
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let has_lease = self.rest.follows(self.voted_term.get(), Duration::ZERO)
+            || self.rest.quorum(&metrics, self.rest.lease).is_some();
+        has_lease.then(|| VoteResponse::new(metrics.vote, last_log, false))
+    }
+
+    /// True if this replica's log is at least as new as it was before a purge emptied it.
+    pub fn is_refilled(&self) -> bool {
+        self.former_log_end.is_none() || {
+            let last = self.raft.data_metrics().borrow_watched().last_log;
+            last.as_ref().map(position) >= self.former_log_end
+        }
+    }
+
+    /// The answer to a candidate whose log is older than this replica's was.
+    fn refusal_of_older_log(&self, request: &VoteRequest<Types>) -> Option<VoteResponse<Types>> {
+        if request.last_log_id.as_ref().map(position) >= self.former_log_end {
+            return None;
+        }
+        let last_log = self.raft.data_metrics().borrow_watched().last_log;
+        let vote = self.raft.metrics().borrow_watched().vote;
+        Some(VoteResponse::new(vote, last_log, false))
     }
 }

@@ -1,15 +1,12 @@
 //! Keeps elections safe after a purge has emptied a closed replica.
 //!
 //! The replica starts empty if its group returns to this node, and an outdated replica may still count it as a voter. So
-//! it remembers where its log ended. It votes for no shorter log, and starts no election with a shorter one.
+//! it remembers where its log ended. It votes for no shorter log, and starts no election with a shorter one:
+//! see [`super::elections`].
 
 use super::{
-    Group, Position,
-    types::{LogId, Types, decode, encode, position},
-};
-use openraft::{
-    async_runtime::watch::WatchReceiver,
-    raft::{VoteRequest, VoteResponse},
+    Position,
+    types::{LogId, decode, encode, position},
 };
 use quorate_entity::GroupId;
 use quorate_storage::{Storage, Write};
@@ -38,24 +35,4 @@ pub(super) fn former_log_end(storage: &dyn Storage, group: GroupId) -> io::Resul
 
 fn key(group: GroupId) -> Vec<u8> {
     [b"identity:emptied:".as_slice(), &group.0.to_be_bytes()].concat()
-}
-
-impl Group {
-    /// True if this replica's log is at least as new as it was before a purge emptied it.
-    pub(super) fn is_refilled(&self) -> bool {
-        self.former_log_end.is_none() || {
-            let last = self.raft.data_metrics().borrow_watched().last_log;
-            last.as_ref().map(position) >= self.former_log_end
-        }
-    }
-
-    /// The answer to a candidate whose log is older than this replica's was.
-    pub(super) fn refusal_of_older_log(&self, request: &VoteRequest<Types>) -> Option<VoteResponse<Types>> {
-        if request.last_log_id.as_ref().map(position) >= self.former_log_end {
-            return None;
-        }
-        let last_log = self.raft.data_metrics().borrow_watched().last_log;
-        let vote = self.raft.metrics().borrow_watched().vote;
-        Some(VoteResponse::new(vote, last_log, false))
-    }
 }

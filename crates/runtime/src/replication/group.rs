@@ -4,23 +4,25 @@ use super::{
     Options,
     append::{check_append, decode_append},
     capacity::{Capacity, Replicas},
-    catch_up::complete_commit,
-    elections::Rivals,
+    catch_up::{CatchUp, complete_commit},
+    elections::{Elections, Rivals},
     emptied,
+    leadership::{self, Leadership},
     log_store::{LogStore, VotedTerm},
     machine::{Machine, Position},
     messages::{AppendResponse, Appended, Transfer},
     network::{Factory, PeerClient, RpcKind},
+    options::raft_config,
     pacing::Pacing,
     pipeline::wait_for_turn,
     proposal::is_alone,
     quiet::Quiet,
-    read_barrier::{LeaderCheck, ReadBarrier},
-    rest::Rest,
-    stalls::Stalls,
+    read_barrier::{Confirmation, LeaderCheck, ReadBarrier},
+    rest::{Rest, Resting},
+    stalls::{StallWatch, Stalls},
     state_machine::StateMachine,
     transfer::{Incoming, Outgoing},
-    types::{LogId, Types, decode, encode},
+    types::{LogId, Types, decode, encode, position},
 };
 use crate::{
     catalog::LogEnd,
@@ -28,21 +30,15 @@ use crate::{
 };
 use bytes::Bytes;
 use openraft::{
-    Config, Instant as _, Raft, ServerState, SnapshotPolicy,
+    Config, Instant as _, Raft, ServerState,
     async_runtime::watch::WatchReceiver,
     errors::{InitializeError, RaftError},
     raft::TransferLeaderRequest,
 };
 use parking_lot::Mutex;
 use quorate_entity::{GroupId, NodeId};
-use quorate_net::__private::supervision;
 use quorate_storage::Storage;
-use std::{
-    collections::BTreeMap,
-    io,
-    sync::{Arc, OnceLock},
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::Instant};
 use tokio_util::{
     sync::CancellationToken,
@@ -68,9 +64,8 @@ pub struct Group {
     leadership: watch::Receiver<Leadership>,
     /// A leader that has heard from no quorum for this long accepts no writes.
     pub(super) silence_max: Duration,
-    pub(super) voted_term: VotedTerm,
+    voted_term: VotedTerm,
     last_appended: watch::Sender<Option<LogId>>,
-    pub(super) leader_check: Arc<LeaderCheck>,
     read_barrier: ReadBarrier,
     pub(super) network: Factory,
     pub(super) incoming: Incoming,
@@ -82,25 +77,10 @@ pub struct Group {
     /// Tracks everything that may change the machine's stored state.
     tasks: TaskTracker,
     stop: CancellationToken,
-    /// The end of the log before a purge emptied this replica.
-    pub(super) former_log_end: Option<Position>,
-    /// See [`super::catch_up`].
-    pub(super) catch_up_target: OnceLock<u64>,
-    /// True while a new replica leaves the first election to another one.
-    pub(super) awaits_turn: Mutex<bool>,
+    catch_up: CatchUp,
+    pub(super) elections: Elections,
     /// Locked for reading by each peer request while it is answered. False once the replica stops.
     takes_requests: tokio::sync::RwLock<bool>,
-}
-
-/// The leader of a group, as far as this node knows.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Leadership {
-    /// The current Raft term of this replica.
-    pub term: u64,
-    /// `None` if this node knows no leader.
-    pub leader: Option<NodeId>,
-    /// This node is the leader. It may serve once it has applied an entry of `term`.
-    pub is_me: bool,
 }
 
 /// The progress of the replicas, compared with their leader.
@@ -162,29 +142,41 @@ impl Group {
             snapshot_chunk: bytes(options.snapshot_chunk),
             snapshot_timeout: options.snapshot_timeout,
         };
-        let config = Arc::new(Config { enable_elect: former_log_end.is_none(), ..config(id, options)? });
+        let config = Arc::new(Config { enable_elect: former_log_end.is_none(), ..raft_config(id, options)? });
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let state_machine = StateMachine::new(machine.clone(), vec![alive, tasks.token()]);
         let raft = Raft::new(me.0, config, factory.clone(), log, state_machine)
             .await
             .map_err(|e| format!("group {}: {e}", id.0))?;
         replicas.follow(raft.metrics());
-        let leadership = follow_leadership(&raft, me);
+        let leadership = leadership::follow(&raft, me);
         let leader_leases = options.leader_leases;
-        let leader_check = Arc::new(LeaderCheck { raft: raft.clone(), network: factory.clone(), leader_leases });
+        let leader_check = LeaderCheck { raft: raft.clone(), network: factory.clone(), leader_leases };
         let incoming = Incoming::new((id, me), raft.clone(), machine.clone(), tasks.clone(), stop.clone());
-        let read_barrier = ReadBarrier::start(leader_check.clone());
+        let read_barrier = ReadBarrier::start(leader_check);
+        let quiet = Quiet::current();
+        let elections = Elections {
+            group: id,
+            me,
+            raft: raft.clone(),
+            quiet: quiet.clone(),
+            machine: machine.clone(),
+            rest: rest.clone(),
+            voted_term: voted_term.clone(),
+            rivals: factory.rivals.clone(),
+            former_log_end,
+            awaits_turn: Mutex::new(false),
+        };
         Ok(Self {
             id,
             me,
             raft,
-            quiet: Quiet::current(),
+            quiet,
             machine,
             leadership,
             silence_max: options.election_max * 2,
             voted_term,
             last_appended,
-            leader_check,
             read_barrier,
             replicas,
             pacing,
@@ -196,9 +188,8 @@ impl Group {
             entries_kept: options.entries_kept,
             tasks,
             stop,
-            former_log_end,
-            catch_up_target: OnceLock::new(),
-            awaits_turn: Mutex::new(false),
+            catch_up: CatchUp::default(),
+            elections,
             takes_requests: tokio::sync::RwLock::new(true),
         })
     }
@@ -216,11 +207,6 @@ impl Group {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(error) => Err(error.to_string()),
         }
-    }
-
-    /// True if the group exists on this replica. False if the replica has stopped.
-    pub async fn is_initialized(&self) -> bool {
-        self.raft.is_initialized().await.unwrap_or(false)
     }
 
     /// A watch on the term and the leader. It closes when the replica stops.
@@ -260,6 +246,86 @@ impl Group {
         metrics.last_quorum_acked.is_none_or(|acked| acked.elapsed() < self.silence_max)
             || is_alone(&metrics)
             || self.rest.quorum(&metrics, self.silence_max).is_some()
+    }
+
+    /// True if a follower has answered this leader within the time of a lease.
+    pub(crate) fn hears(&self, follower: NodeId) -> bool {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let answered = metrics.heartbeat.as_ref().and_then(|answers| *answers.get(&follower.0)?);
+        answered.is_some_and(|at| at.elapsed() < self.rest.lease)
+            || self.rest.quorum(&metrics, self.rest.lease).is_some_and(|followers| followers.contains(&follower))
+    }
+
+    /// True if this voter finds that its group cannot commit, even if it knows a leader. An owner then refuses
+    /// the commands of clients, because their outcomes would stay unknown.
+    pub(crate) fn is_stalled(&self) -> bool {
+        !self.hears_quorum() || self.stall_watch().is_stalled()
+    }
+
+    fn stall_watch(&self) -> StallWatch<'_> {
+        StallWatch { me: self.me, raft: &self.raft, network: &self.network }
+    }
+
+    /// True if this replica has applied the first commit position that a leader has told it since it was opened.
+    pub(crate) fn has_caught_up(&self) -> bool {
+        self.catch_up.target().is_some_and(|target| self.lag().applied_index >= target)
+    }
+
+    /// Does the work of openraft's timers for one heartbeat interval. Returns the heartbeat that the caller must send,
+    /// if the group rests.
+    pub(super) fn beat(&self) -> Option<Resting> {
+        let switches = self.raft.runtime_config();
+        if switches.is_tick_enabled() {
+            switches.tick(false);
+        }
+        self.elections.switch_timer();
+        let metrics = self.raft.metrics();
+        let (metrics, term) = (metrics.borrow_watched(), self.voted_term.get());
+        self.stall_watch().track(&metrics);
+        let leads = metrics.state == ServerState::Leader && metrics.current_term == term;
+        if leads { self.rest.beat(&self.raft, &metrics) } else { None }
+    }
+
+    /// Takes a shared heartbeat. Returns `true` if this replica follows that leader and has applied its whole log.
+    pub(super) fn take_heartbeat(&self, leader: NodeId, last: Position) -> bool {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let follows = metrics.running_state.is_ok()
+            && metrics.current_leader == Some(leader.0)
+            && [metrics.current_term, self.voted_term.get()] == [last.term; 2];
+        if follows {
+            self.rest.heard_leader(last.term, Instant::now());
+            // A follower whose checkpoint has the whole log gets no append while the group rests.
+            self.catch_up.note_leader_commit(last.index);
+        }
+        follows && metrics.last_applied.as_ref().map(position) == Some(last)
+    }
+
+    /// Starts an election without waiting for the timeout, unless this replica still hears from a leader.
+    pub async fn elect(&self) {
+        self.elections.elect().await;
+    }
+
+    /// See [`Elections::elect_after`].
+    pub(crate) async fn elect_after(&self, turn: impl Future<Output = ()>) {
+        self.elections.elect_after(self.leadership(), turn).await;
+    }
+
+    /// True if this replica has begun to vote in a later term. [`Group::leadership`] shows that only after the disk has
+    /// the vote.
+    pub(crate) fn has_voted_after(&self, term: u64) -> bool {
+        self.voted_term.get() > term
+    }
+
+    /// See [`Elections::may_end_lease`].
+    pub(crate) fn may_end_lease(&self) -> bool {
+        self.elections.may_end_lease()
+    }
+
+    /// See [`Elections::end_lease`].
+    pub(crate) async fn end_lease(&self, leader: NodeId) {
+        self.elections.end_lease(leader).await;
     }
 
     /// The next of the times, `interval` apart, that all groups of this node share. Timers that expire together wake a
@@ -308,9 +374,22 @@ impl Group {
         self.read_barrier.pass().await
     }
 
+    /// A confirmation for a read that has already arrived at this node.
+    pub(crate) fn confirmation(&self) -> Confirmation {
+        Confirmation::new(self.id, self.me, self.voted_term.get())
+    }
+
+    /// Like [`Group::read_barrier`], but asks nobody if the confirmation completes a majority.
+    pub(crate) fn read_barrier_with(
+        &self,
+        confirmation: Option<Confirmation>,
+    ) -> impl Future<Output = Result<(), ReadError>> {
+        self.read_barrier.pass_with(confirmation)
+    }
+
     /// Like [`Group::read_barrier`], but never relies on a leader lease.
     pub async fn confirm_leadership(&self) -> Result<(), ReadError> {
-        self.leader_check.ask_quorum().await
+        self.read_barrier.check().ask_quorum().await
     }
 
     /// Asks `to` to become the leader. [`Group::leadership`] shows the result.
@@ -364,12 +443,14 @@ impl Group {
                 if !matches!(response, AppendResponse::HigherVote(_)) {
                     self.rest.heard_leader(term, arrived);
                     if let Some(index) = commit {
-                        self.note_leader_commit(index);
+                        self.catch_up.note_leader_commit(index);
                     }
                 }
                 encode(&Appended { response, is_full: self.replicas.is_full_here() })
             }
-            RpcKind::Vote | RpcKind::PreVote => encode(&Box::pin(self.answer_candidate(kind, decode(&body)?)).await?),
+            RpcKind::Vote | RpcKind::PreVote => {
+                encode(&Box::pin(self.elections.answer_candidate(kind, decode(&body)?)).await?)
+            }
             RpcKind::Transfer => {
                 let t: Transfer = decode(&body)?;
                 self.rest.transfer(t.from.leader_id.term);
@@ -399,50 +480,4 @@ impl Group {
     pub(crate) fn name_of(&self, peer: NodeId) -> String {
         self.network.peers.transport.name_of(peer)
     }
-}
-
-fn config(id: GroupId, options: &Options) -> Result<Config, String> {
-    let millis = |d: Duration| u64::try_from(d.as_millis()).unwrap_or(u64::MAX);
-    let config = Config {
-        cluster_name: format!("group {}", id.0),
-        heartbeat_interval: millis(options.heartbeat),
-        election_timeout_min: millis(options.election_min),
-        election_timeout_max: millis(options.election_max),
-        // The shard decides when to checkpoint: it knows how much memory that would free.
-        snapshot_policy: SnapshotPolicy::Never,
-        // `Group::trim_log` decides, because it knows which entries the receivers of snapshots need.
-        max_in_snapshot_log_to_keep: u64::MAX,
-        install_snapshot_timeout: millis(options.snapshot_timeout),
-        max_payload_entries: 256,
-        // A replica asks before it raises its term, so a broken link can start an election without harm.
-        enable_pre_vote: Some(true),
-        // A restarted leader starts over in a new term, so that no entity actor spans a restart.
-        enable_leader_restore: Some(false),
-        ..Config::default()
-    };
-    config.validate().map_err(|e| e.to_string())
-}
-
-/// Mirrors the part of openraft's metrics that the runtime acts on, so that watchers wake only
-/// when it changes.
-fn follow_leadership(raft: &RaftOf, me: NodeId) -> watch::Receiver<Leadership> {
-    let mut metrics = raft.server_metrics();
-    let current = move |m: &openraft::metrics::RaftServerMetrics<Types>| Leadership {
-        term: m.vote.leader_id.term,
-        leader: m.current_leader.map(NodeId),
-        is_me: m.state == ServerState::Leader && m.current_leader == Some(me.0),
-    };
-    let (tx, rx) = watch::channel(current(&metrics.borrow_watched()));
-    // A panic closes the channel, which ends the node.
-    supervision::spawn(async move {
-        while metrics.changed().await.is_ok() {
-            let now = current(&metrics.borrow_watched());
-            tx.send_if_modified(|old| std::mem::replace(old, now) != now);
-            if tx.is_closed() {
-                return;
-            }
-        }
-        tx.send_replace(Leadership::default());
-    });
-    rx
 }

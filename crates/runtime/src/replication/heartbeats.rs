@@ -13,6 +13,7 @@
 use super::{
     Group, Options, PeerClient, Position, Service,
     pacing::LARGE_REQUESTS_MAX,
+    rest::{reset_backoff, send_own_heartbeat},
     types::{decode, encode},
 };
 use bytes::Bytes;
@@ -57,7 +58,7 @@ pub async fn send(peers: PeerClient, options: Options, groups: impl Fn() -> Vec<
             Ok(()) = links.changed() => {
                 let before = std::mem::replace(&mut known_links, links.borrow_and_update().clone());
                 for peer in returned(&before, &known_links) {
-                    groups().iter().for_each(|group| group.reset_backoff(peer));
+                    groups().iter().for_each(|group| reset_backoff(&group.raft, peer));
                 }
                 continue;
             }
@@ -108,7 +109,7 @@ async fn send_to(peers: &PeerClient, follower: NodeId, groups: Vec<(Arc<Group>, 
                 group.rest.heard_follower(follower, last.term, sent_at);
                 group.replicas.heard(follower, answer.is_full);
             }
-            None => group.send_own_heartbeat(),
+            None => send_own_heartbeat(&group.raft),
         }
     }
 }

@@ -22,6 +22,7 @@ pub(crate) mod founding;
 pub mod fuzzing;
 pub(crate) mod group;
 pub(crate) mod heartbeats;
+mod leadership;
 pub(crate) mod log_store;
 pub(crate) mod machine;
 mod messages;
@@ -43,7 +44,8 @@ pub(crate) mod transfer;
 pub(crate) mod types;
 
 pub use capacity::Capacity;
-pub use group::{Group, Lag, Leadership, ReadError};
+pub use group::{Group, Lag, ReadError};
+pub use leadership::Leadership;
 pub use log_store::log_end;
 pub use machine::{Applied, CommittedEntry, EntryKind, Machine, Position, RowSum, SnapshotSink, SnapshotSource};
 pub use network::{PeerClient, RpcKind, Service, parse_raft};

@@ -1,6 +1,8 @@
 //! Timing and bounds of replication.
 
 use bytesize::ByteSize;
+use openraft::{Config, SnapshotPolicy};
+use quorate_entity::GroupId;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -54,4 +56,27 @@ impl Default for Options {
             snapshot_timeout: Duration::from_secs(120),
         }
     }
+}
+
+/// Openraft's configuration for a group.
+pub(super) fn raft_config(id: GroupId, options: &Options) -> Result<Config, String> {
+    let millis = |d: Duration| u64::try_from(d.as_millis()).unwrap_or(u64::MAX);
+    let config = Config {
+        cluster_name: format!("group {}", id.0),
+        heartbeat_interval: millis(options.heartbeat),
+        election_timeout_min: millis(options.election_min),
+        election_timeout_max: millis(options.election_max),
+        // The shard decides when to checkpoint: it knows how much memory that would free.
+        snapshot_policy: SnapshotPolicy::Never,
+        // `Group::trim_log` decides, because it knows which entries the receivers of snapshots need.
+        max_in_snapshot_log_to_keep: u64::MAX,
+        install_snapshot_timeout: millis(options.snapshot_timeout),
+        max_payload_entries: 256,
+        // A replica asks before it raises its term, so a broken link can start an election without harm.
+        enable_pre_vote: Some(true),
+        // A restarted leader starts over in a new term, so that no entity actor spans a restart.
+        enable_leader_restore: Some(false),
+        ..Config::default()
+    };
+    config.validate().map_err(|e| e.to_string())
 }

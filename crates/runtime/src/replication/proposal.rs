@@ -6,6 +6,7 @@
 
 use super::{
     Group, Position,
+    rest::send_own_heartbeat,
     types::{Command, Types, position},
 };
 use bytes::Bytes;
@@ -82,7 +83,7 @@ impl Group {
     /// these calls return.
     pub async fn propose(&self, command: Bytes) -> Result<Proposed, ProposeError> {
         let began = Instant::now();
-        self.wake().await;
+        self.rest.wake(&self.raft).await;
         loop {
             let is_lease_safe = self.is_lease_safe();
             let (responder, result) = OneshotResponder::new_pair();
@@ -109,7 +110,7 @@ impl Group {
         if self.raft.with_raft_state(|_| ()).await.is_err() || !proposed.has_missed_lease() {
             return false;
         }
-        self.send_own_heartbeat();
+        send_own_heartbeat(&self.raft);
         let (lease, mut metrics) = (self.rest.lease, self.raft.metrics());
         let has_lease =
             move |metrics: &RaftMetrics<Types>| metrics.last_quorum_acked.is_some_and(|at| at.elapsed() < lease);

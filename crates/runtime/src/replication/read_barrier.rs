@@ -17,7 +17,7 @@
 //! - No clock is trusted, unless [`super::Options::leader_leases`] is set.
 
 use super::{
-    group::{Group, RaftOf, ReadError},
+    group::{RaftOf, ReadError},
     network::{Factory, RpcKind},
     types::{LogId, Membership, position},
 };
@@ -43,31 +43,24 @@ pub struct Confirmation {
     voted_term: u64,
 }
 
-impl Group {
-    /// A confirmation for a read that has already arrived at this node.
-    pub(crate) fn confirmation(&self) -> Confirmation {
-        Confirmation { group: self.id(), replica: self.me(), voted_term: self.voted_term.get() }
-    }
-
-    /// Like [`Group::read_barrier`], but asks nobody if the confirmation completes a majority.
-    pub(crate) async fn read_barrier_with(&self, confirmation: Option<Confirmation>) -> Result<(), ReadError> {
-        if let Some(confirmation) = confirmation.filter(|confirmation| confirmation.group == self.id()) {
-            let leading = self.leader_check.leading().await?;
-            if leading.is_confirmed_by(confirmation) {
-                return self.leader_check.wait_until_applied(&leading).await;
-            }
-        }
-        self.read_barrier().await
+impl Confirmation {
+    pub(super) fn new(group: GroupId, replica: NodeId, voted_term: u64) -> Self {
+        Self { group, replica, voted_term }
     }
 }
 
 /// Lets concurrent reads share one round of requests.
-pub(super) struct ReadBarrier(mpsc::Sender<Answer>);
+pub(super) struct ReadBarrier {
+    reads: mpsc::Sender<Answer>,
+    check: Arc<LeaderCheck>,
+}
 
 impl ReadBarrier {
     /// Runs until the barrier is dropped.
-    pub fn start(check: Arc<LeaderCheck>) -> Self {
-        let (barrier, mut waiting) = mpsc::channel(READS_MAX);
+    pub fn start(check: LeaderCheck) -> Self {
+        let check = Arc::new(check);
+        let (reads, mut waiting) = mpsc::channel(READS_MAX);
+        let barrier = Self { reads, check: check.clone() };
         supervision::spawn(async move {
             let mut reads: Vec<Answer> = Vec::new();
             while waiting.recv_many(&mut reads, READS_MAX).await > 0 {
@@ -79,14 +72,29 @@ impl ReadBarrier {
                 }
             }
         });
-        Self(barrier)
+        barrier
     }
 
     pub async fn pass(&self) -> Result<(), ReadError> {
         let stopped = || ReadError::Stopped("it was shut down".into());
         let (answer, result) = oneshot::channel();
-        self.0.send(answer).await.map_err(|_| stopped())?;
+        self.reads.send(answer).await.map_err(|_| stopped())?;
         result.await.map_err(|_| stopped())?
+    }
+
+    /// Like [`Self::pass`], but asks nobody if the confirmation completes a majority.
+    pub async fn pass_with(&self, confirmation: Option<Confirmation>) -> Result<(), ReadError> {
+        if let Some(confirmation) = confirmation.filter(|confirmation| confirmation.group == self.check.network.group) {
+            let leading = self.check.leading().await?;
+            if leading.is_confirmed_by(confirmation) {
+                return self.check.wait_until_applied(&leading).await;
+            }
+        }
+        self.pass().await
+    }
+
+    pub fn check(&self) -> &LeaderCheck {
+        &self.check
     }
 }
 

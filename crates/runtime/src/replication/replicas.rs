@@ -108,7 +108,7 @@ impl Group {
             Step::Drop(nodes) => (ChangeMembers::RemoveNodes(nodes.clone()), Change::Dropped(ids(&nodes))),
         };
         probe::pause(Point::ChangesReplicas, self.me()).await;
-        self.wake().await;
+        self.rest.wake(&self.raft).await;
         let leads = Precondition::CommittedLeaderId { committed_leader_id: term.into() };
         self.quiet.run(self.raft.change_membership_if(members, false, [leads])).await.map_err(|e| e.to_string())?;
         Ok(Some(change))

@@ -11,15 +11,12 @@
 //! with [`Options::leader_leases`], so no group rests with that option.
 
 use super::{
-    Group, Options, Position,
+    Options, Position,
+    group::RaftOf,
     types::{Types, position},
 };
 use futures::FutureExt;
-use openraft::{
-    Instant as _, RaftMetrics, ServerState,
-    async_runtime::watch::WatchReceiver,
-    raft::{TransferLeaderRequest, VoteResponse},
-};
+use openraft::{Instant as _, RaftMetrics, ServerState, async_runtime::watch::WatchReceiver};
 use parking_lot::Mutex;
 use quorate_entity::NodeId;
 use std::{
@@ -35,7 +32,7 @@ pub(super) struct Rest {
     pub heartbeat: Duration,
     pub election_min: Duration,
     pub lease: Duration,
-    is_allowed: bool,
+    pub is_allowed: bool,
     state: Arc<Mutex<State>>,
 }
 
@@ -132,6 +129,51 @@ impl Rest {
         (is_quorum && !recent.is_empty()).then_some(recent)
     }
 
+    /// Ends the lease for the leader of `term`. Its next request renews it.
+    pub fn end_lease(&self, term: u64) {
+        if let Some(contact) = &mut self.state.lock().leader
+            && let Some(expired) = Instant::now().checked_sub(self.lease)
+            && contact.term == term
+        {
+            contact.at = contact.at.min(expired);
+        }
+    }
+
+    /// Does a leader's work for one heartbeat interval. Returns the heartbeat that the caller must send, if the group rests.
+    pub fn beat(&self, raft: &RaftOf, metrics: &RaftMetrics<Types>) -> Option<Resting> {
+        self.state.lock().vouched_for.clear();
+        let others = || metrics.heartbeat.iter().flatten().filter(|(node, _)| **node != metrics.id);
+        let followers: Vec<NodeId> = others().map(|(node, _)| NodeId(*node)).collect();
+        if let Some(last) = self.resting_at(metrics) {
+            return Some(Resting { last, followers });
+        }
+        // An append is as good as a heartbeat.
+        if others().any(|(_, heard)| heard.is_none_or(|at| at.elapsed() >= self.heartbeat / 2)) {
+            send_own_heartbeat(raft);
+        }
+        None
+    }
+
+    /// Ends the rest before a write. Openraft accepts writes only with a lease, which it gets from a heartbeat. The
+    /// followers have just confirmed a shared one, so this takes no round trip.
+    pub async fn wake(&self, raft: &RaftOf) {
+        self.state.lock().used_at = Instant::now();
+        let lease = self.lease;
+        let is_asleep = move |metrics: &RaftMetrics<Types>| {
+            metrics.state == ServerState::Leader && super::proposal::is_half_over(lease, metrics)
+        };
+        let mut metrics = raft.metrics();
+        let quorum = {
+            let metrics = metrics.borrow_watched();
+            is_asleep(&metrics).then(|| self.quorum(&metrics, lease)).flatten()
+        };
+        let Some(quorum) = quorum else { return };
+        self.state.lock().vouched_for = quorum;
+        send_own_heartbeat(raft);
+        // Without a lease, openraft refuses the write.
+        let _ = tokio::time::timeout(lease, metrics.wait_until(|metrics| !is_asleep(metrics))).await;
+    }
+
     /// The end of a leader's log, if its group may rest. A quorum must have answered openraft well after the last use:
     /// a leader whose openraft is stuck must fall silent, so that it is replaced.
     fn resting_at(&self, metrics: &RaftMetrics<Types>) -> Option<Position> {
@@ -142,124 +184,18 @@ impl Rest {
     }
 }
 
-impl Group {
-    /// Does the work of openraft's timers for one heartbeat interval. Returns the heartbeat that the caller must send,
-    /// if the group rests.
-    pub(super) fn beat(&self) -> Option<Resting> {
-        let switches = self.raft.runtime_config();
-        if switches.is_tick_enabled() {
-            switches.tick(false);
-        }
-        self.switch_election_timer();
-        let metrics = self.raft.metrics();
-        let (metrics, term) = (metrics.borrow_watched(), self.voted_term.get());
-        self.track_stall(&metrics);
-        let leads = metrics.state == ServerState::Leader && metrics.current_term == term;
-        if !leads {
-            return None;
-        }
-        self.rest.state.lock().vouched_for.clear();
-        let others = || metrics.heartbeat.iter().flatten().filter(|(node, _)| **node != metrics.id);
-        let followers: Vec<NodeId> = others().map(|(node, _)| NodeId(*node)).collect();
-        if let Some(last) = self.rest.resting_at(&metrics) {
-            return Some(Resting { last, followers });
-        }
-        // An append is as good as a heartbeat.
-        if others().any(|(_, heard)| heard.is_none_or(|at| at.elapsed() >= self.rest.heartbeat / 2)) {
-            self.send_own_heartbeat();
-        }
-        None
-    }
+/// Makes openraft send a heartbeat, unless its queue is full: one group must not delay the others.
+pub(super) fn send_own_heartbeat(raft: &RaftOf) {
+    let trigger = raft.trigger();
+    // A replica that has stopped sends no heartbeats.
+    let _ = tokio::task::unconstrained(trigger.heartbeat()).now_or_never();
+}
 
-    /// Makes openraft send a heartbeat, unless its queue is full: one group must not delay the others.
-    pub(super) fn send_own_heartbeat(&self) {
-        let trigger = self.raft.trigger();
-        // A replica that has stopped sends no heartbeats.
-        let _ = tokio::task::unconstrained(trigger.heartbeat()).now_or_never();
-    }
-
-    /// Makes a leader send to this follower at once, instead of after the pause that follows a failed request.
-    pub(super) fn reset_backoff(&self, follower: NodeId) {
-        let trigger = self.raft.trigger();
-        // If openraft's queue is full, the pause ends by itself.
-        let _ = tokio::task::unconstrained(trigger.reset_backoff([follower.0])).now_or_never();
-    }
-
-    /// Takes a shared heartbeat. Returns `true` if this replica follows that leader and has applied its whole log.
-    pub(super) fn take_heartbeat(&self, leader: NodeId, last: Position) -> bool {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let follows = metrics.running_state.is_ok()
-            && metrics.current_leader == Some(leader.0)
-            && [metrics.current_term, self.voted_term.get()] == [last.term; 2];
-        if follows {
-            self.rest.heard_leader(last.term, Instant::now());
-            // A follower whose checkpoint has the whole log gets no append while the group rests.
-            self.note_leader_commit(last.index);
-        }
-        follows && metrics.last_applied.as_ref().map(position) == Some(last)
-    }
-
-    /// Ends the rest before a write. Openraft accepts writes only with a lease, which it gets from a heartbeat. The
-    /// followers have just confirmed a shared one, so this takes no round trip.
-    pub(super) async fn wake(&self) {
-        self.rest.state.lock().used_at = Instant::now();
-        let lease = self.rest.lease;
-        let is_asleep = move |metrics: &RaftMetrics<Types>| {
-            metrics.state == ServerState::Leader && super::proposal::is_half_over(lease, metrics)
-        };
-        let mut metrics = self.raft.metrics();
-        let quorum = {
-            let metrics = metrics.borrow_watched();
-            is_asleep(&metrics).then(|| self.rest.quorum(&metrics, lease)).flatten()
-        };
-        let Some(quorum) = quorum else { return };
-        self.rest.state.lock().vouched_for = quorum;
-        self.send_own_heartbeat();
-        // Without a lease, openraft refuses the write.
-        let _ = tokio::time::timeout(lease, metrics.wait_until(|metrics| !is_asleep(metrics))).await;
-    }
-
-    /// True if this replica has begun to vote in a later term. [`Group::leadership`] shows that only after the disk has
-    /// the vote.
-    pub(crate) fn has_voted_after(&self, term: u64) -> bool {
-        self.voted_term.get() > term
-    }
-
-    /// True if a lease keeps this follower from elections, and [`Group::end_lease`] can end it.
-    pub(crate) fn may_end_lease(&self) -> bool {
-        self.rest.is_allowed && self.rest.follows(self.voted_term.get(), Duration::ZERO)
-    }
-
-    /// Ends this follower's leases for a leader that has crashed. An election succeeds once a majority has done so. The
-    /// next request of that leader renews them. With [`Options::leader_leases`] they stay, because a firewall can refuse
-    /// connections to a leader that still serves reads.
-    pub(crate) async fn end_lease(&self, leader: NodeId) {
-        let vote = self.raft.server_metrics().borrow_watched().vote;
-        if !self.rest.is_allowed || vote.leader_id.voted_for != leader.0 {
-            return;
-        }
-        if let Some(contact) = &mut self.rest.state.lock().leader
-            && let Some(expired) = Instant::now().checked_sub(self.rest.lease)
-            && contact.term == vote.leader_id.term
-        {
-            contact.at = contact.at.min(expired);
-        }
-        // openraft ends its lease for any transfer, and only the node that the transfer names starts an election.
-        let to_itself = TransferLeaderRequest::new(vote, leader.0, None);
-        // A replica that has stopped has no lease.
-        let _ = self.quiet.run(self.raft.handle_transfer_leader(to_itself)).await;
-    }
-
-    /// The answer to a candidate, if a lease forbids this replica to vote.
-    pub(super) fn refusal_to_vote(&self) -> Option<VoteResponse<Types>> {
-        let last_log = self.raft.data_metrics().borrow_watched().last_log;
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let has_lease = self.rest.follows(self.voted_term.get(), Duration::ZERO)
-            || self.rest.quorum(&metrics, self.rest.lease).is_some();
-        has_lease.then(|| VoteResponse::new(metrics.vote, last_log, false))
-    }
+/// Makes a leader send to this follower at once, instead of after the pause that follows a failed request.
+pub(super) fn reset_backoff(raft: &RaftOf, follower: NodeId) {
+    let trigger = raft.trigger();
+    // If openraft's queue is full, the pause ends by itself.
+    let _ = tokio::task::unconstrained(trigger.reset_backoff([follower.0])).now_or_never();
 }
 
 #[cfg(test)]

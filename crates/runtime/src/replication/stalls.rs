@@ -8,7 +8,8 @@
 //! a replica, and another leader would do no better.
 
 use super::{
-    Group,
+    group::RaftOf,
+    network::Factory,
     proposal::is_alone,
     types::{LogId, Types},
 };
@@ -46,14 +47,17 @@ impl Stalls {
     }
 }
 
-impl Group {
-    /// True if this voter finds that its group cannot commit, even if it knows a leader. An owner then refuses
-    /// the commands of clients, because their outcomes would stay unknown.
-    pub(crate) fn is_stalled(&self) -> bool {
-        if !self.hears_quorum() {
-            return true;
-        }
-        if self.network.stalls.0.lock().paused_for < self.rest.lease * STALL_LEASES {
+/// Borrows the pauses of a replica, with the leases and the links by which it judges them.
+pub(super) struct StallWatch<'a> {
+    pub me: NodeId,
+    pub raft: &'a RaftOf,
+    pub network: &'a Factory,
+}
+
+impl StallWatch<'_> {
+    /// True if this replica votes, and the present pause is long enough to be a stall.
+    pub fn is_stalled(&self) -> bool {
+        if self.network.stalls.0.lock().paused_for < self.network.rest.lease * STALL_LEASES {
             return false;
         }
         let metrics = self.raft.metrics();
@@ -64,21 +68,12 @@ impl Group {
         votes && self.is_paused(&metrics, &state)
     }
 
-    /// True if a follower has answered this leader within the time of a lease.
-    pub(crate) fn hears(&self, follower: NodeId) -> bool {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let answered = metrics.heartbeat.as_ref().and_then(|answers| *answers.get(&follower.0)?);
-        answered.is_some_and(|at| at.elapsed() < self.rest.lease)
-            || self.rest.quorum(&metrics, self.rest.lease).is_some_and(|followers| followers.contains(&follower))
-    }
-
     /// Adds one heartbeat interval to the present pause, or ends it.
-    pub(super) fn track_stall(&self, metrics: &RaftMetrics<Types>) {
+    pub fn track(&self, metrics: &RaftMetrics<Types>) {
         let mut state = self.network.stalls.0.lock();
         let is_paused = self.is_paused(metrics, &state);
         state.committed = metrics.cluster_committed;
-        state.paused_for = if is_paused { state.paused_for + self.rest.heartbeat } else { Duration::ZERO };
+        state.paused_for = if is_paused { state.paused_for + self.network.rest.heartbeat } else { Duration::ZERO };
 
         let is_in_office = metrics.state == ServerState::Leader && state.resigned_term != Some(metrics.current_term);
         let is_unanswered = is_in_office && is_paused && !self.has_lease(metrics);
@@ -87,8 +82,10 @@ impl Group {
             state.unanswered_for = Duration::ZERO;
             return;
         };
-        state.unanswered_for += self.rest.heartbeat;
-        if state.unanswered_for >= self.rest.lease * STALL_LEASES && self.give_way(metrics.current_term, successor) {
+        state.unanswered_for += self.network.rest.heartbeat;
+        if state.unanswered_for >= self.network.rest.lease * STALL_LEASES
+            && self.give_way(metrics.current_term, successor)
+        {
             state.resigned_term = Some(metrics.current_term);
         }
     }
@@ -101,11 +98,11 @@ impl Group {
     /// True if this leader has heard from a quorum, or this follower from its leader, within the time of a lease.
     fn has_lease(&self, metrics: &RaftMetrics<Types>) -> bool {
         if metrics.state != ServerState::Leader {
-            return self.rest.follows(metrics.current_term, Duration::ZERO);
+            return self.network.rest.follows(metrics.current_term, Duration::ZERO);
         }
-        metrics.last_quorum_acked.is_some_and(|at| at.elapsed() < self.rest.lease)
+        metrics.last_quorum_acked.is_some_and(|at| at.elapsed() < self.network.rest.lease)
             || is_alone(metrics)
-            || self.rest.quorum(metrics, self.rest.lease).is_some()
+            || self.network.rest.quorum(metrics, self.network.rest.lease).is_some()
     }
 
     /// The linked voter that has acknowledged the most entries.
@@ -114,7 +111,7 @@ impl Group {
         let links = links.borrow();
         let matched = metrics.replication.as_ref()?;
         let voters = metrics.membership_config.voter_ids().map(NodeId);
-        voters.filter(|voter| *voter != self.me() && is_up(&links, *voter)).max_by_key(|voter| matched.get(&voter.0))
+        voters.filter(|voter| *voter != self.me && is_up(&links, *voter)).max_by_key(|voter| matched.get(&voter.0))
     }
 
     /// Returns `false` if openraft's queue is full. One group must not delay the heartbeats of the others.
@@ -123,9 +120,9 @@ impl Group {
         if tokio::task::unconstrained(trigger.transfer_leader(successor.0)).now_or_never().is_none() {
             return false;
         }
-        self.rest.transfer(term);
-        probe::reached(Point::GivesWay, self.me());
-        tracing::warn!(group = self.id().0, %successor, "the owner gives way, because no majority answers it within replication.election_max");
+        self.network.rest.transfer(term);
+        probe::reached(Point::GivesWay, self.me);
+        tracing::warn!(group = self.network.group.0, %successor, "the owner gives way, because no majority answers it within replication.election_max");
         true
     }
 }

@@ -299,7 +299,7 @@ async fn emptied_replica_votes_for_no_log_that_is_older_than_its_own_was() {
     emptied::note_log_end(&storage, group).await.unwrap();
     let replica = start_on(&Network::new(), NODES[1], storage).await;
     replica.beat();
-    assert!(!replica.is_refilled() && !replica.raft.runtime_config().is_elect_enabled());
+    assert!(!replica.elections.is_refilled() && !replica.raft.runtime_config().is_elect_enabled());
     for (last, is_granted) in [(None, false), (Some(at(1, 9)), false), (Some(at(2, 6)), false), (Some(at(2, 7)), true)]
     {
         let request = Candidacy::from(VoteRequest::new(Vote::new(4, 1), last));

@@ -135,7 +135,7 @@ fn next_trim(session: &Session, now_ms: u64) -> Result<NextTrim, Error> {
     session.machine.look(|state| {
         let record = state.feed.record();
         let kept_ms = record.retention_ms + (record.retention_ms / 10).clamp(1, TRIM_SLACK_MAX_MS);
-        Ok(match state.oldest_feed_rows(1)?.first() {
+        Ok(match state.feed.oldest_rows(&state.overlay, 1)?.first() {
             None if record.is_on() => NextTrim::At(now_ms.saturating_add(kept_ms)),
             None => NextTrim::Never,
             Some(row) if record.is_unreachable(row) || row.at_ms.saturating_add(kept_ms) <= now_ms => {

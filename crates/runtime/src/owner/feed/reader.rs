@@ -13,7 +13,10 @@ use crate::{
     owner::session::Session,
     replica::{
         ShardMachine,
-        applied::{AppliedState, feed::FeedRow},
+        applied::{
+            AppliedState,
+            feed::{Current, FeedRow},
+        },
         registry::{app_code::hand_off, publisher::Publisher},
     },
     request::Unavailable,
@@ -119,8 +122,8 @@ impl<'a> Reader<'a> {
         }
         loop {
             let index = self.position.index;
-            let (rows, end) =
-                self.look(|state| Ok((state.feed_rows(index, ROWS_PER_LOOK)?, state.next_feed_index())))?;
+            let (rows, end) = self
+                .look(|state| Ok((state.feed.rows(&state.overlay, index, ROWS_PER_LOOK)?, state.next_feed_index())))?;
             self.show.views.clear();
             for row in &rows {
                 self.add_row(row)?;
@@ -152,7 +155,8 @@ impl<'a> Reader<'a> {
                 return Ok(());
             }
             let after = after.filter(|after| &*after.entity_type == entity_type);
-            let found = self.look(|state| state.entities_after(entity_type, after.as_ref(), ROWS_PER_LOOK))?;
+            let found =
+                self.look(|state| Current::after(state.entity_reader(), entity_type, after.as_ref(), ROWS_PER_LOOK))?;
             let is_last = found.len() < ROWS_PER_LOOK;
             for (key, current) in found {
                 self.check_room()?;

@@ -97,7 +97,7 @@ impl Show<'_> {
     }
 
     fn add_events(&self, change: &mut FeedChange, publisher: &Publisher, pointer: &Pointer) -> Result<(), Stop> {
-        let events = self.machine.look(|state| state.events_of(pointer))?;
+        let events = self.machine.look(|state| pointer.stored_events(&state.overlay))?;
         change.events_missing = (events.len() as u64) < pointer.events;
         for (sequence, event) in events {
             match publisher.event(&pointer.key, &event) {
@@ -115,7 +115,7 @@ impl Show<'_> {
     fn view(&self, publisher: &Publisher, key: &EntityKey, current: Option<Current>) -> Result<Option<View>, Stop> {
         let current = match current {
             Some(current) => current,
-            None => self.machine.look(|state| state.current(key))?,
+            None => self.machine.look(|state| Current::of(state.entity_reader(), key))?,
         };
         let (version, at_ms, state) = match current {
             Current::Found { version, at_ms, state } => (version, at_ms, state),

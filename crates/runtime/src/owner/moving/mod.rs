@@ -185,8 +185,13 @@ impl Session {
     }
 
     fn progress(&self) -> Progress {
-        let (outflow, backlog, received) =
-            self.machine.look(|state| (state.moving.outflow().cloned(), state.move_backlog(), state.received.count()));
+        let (outflow, backlog, received) = self.machine.look(|state| {
+            (
+                state.moving.outflow().cloned(),
+                state.moving.backlog(&state.overlay, state.next_index()),
+                state.received.count(),
+            )
+        });
         // Read first: the comparison that ends the wait may find a difference.
         let is_copied = self.sending.has_caught_up() && !self.awaits_comparison();
         // A wrong replica may have been the owner before. It cancels the move.
@@ -259,7 +264,7 @@ impl Session {
 
     /// `None` if the sender must ask again.
     async fn take(&self, chunk: Chunk, dirty_bytes_max: usize) -> Option<MoveAnswer> {
-        let (id, last) = (chunk.id, || self.machine.look(|state| state.last_chunk()));
+        let (id, last) = (chunk.id, || self.machine.look(|state| state.moving.last_chunk()));
         (self.group.capacity() == Capacity::Enough).then_some(())?;
         self.machine.room(dirty_bytes_max).await;
         probe::pause(Point::TakesChunk, self.group.me()).await;

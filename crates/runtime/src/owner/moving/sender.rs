@@ -243,7 +243,8 @@ impl Sender<'_> {
     /// `None` if the children get no rows of the feed, because it is off.
     async fn first_unsent_feed_index(&self) -> Result<Option<u64>, String> {
         let session = self.session;
-        let stored = || session.machine.look(|state| state.feed_sent_below()).map_err(|error| error.to_string());
+        let stored =
+            || session.machine.look(|state| state.feed.sent_below(&state.overlay)).map_err(|error| error.to_string());
         let is_on = session.machine.look(|state| state.feed.record().is_on());
         if is_on && stored()?.is_none() {
             session.propose_step(Step::FeedSent { layout: self.of.to.number, below: 0 }).await;
@@ -262,7 +263,11 @@ impl Sender<'_> {
     ) -> Result<bool, String> {
         let unreadable = |error: Error| error.to_string();
         loop {
-            let rows = self.session.machine.look(|state| state.feed_rows(*next, FEED_STEP)).map_err(unreadable)?;
+            let rows = self
+                .session
+                .machine
+                .look(|state| state.feed.rows(&state.overlay, *next, FEED_STEP))
+                .map_err(unreadable)?;
             for row in &rows {
                 let mut parts = BTreeMap::<ShardId, Vec<_>>::new();
                 for (offset, pointer) in row.changes().map_err(unreadable)? {

@@ -84,7 +84,7 @@ pub fn has_room(session: &Session, chain: CausalChain, effects: usize) -> bool {
         let uncommitted = session.outbox.room.uncommitted.lock();
         uncommitted.range((root, 0)..=(root, u32::MAX)).map(|((_, length), count)| (*length, *count)).collect()
     };
-    let (waiting, outbox_len) = session.machine.look(|state| (state.waiting_of(root), state.outbox.len()));
+    let (waiting, outbox_len) = session.machine.look(|state| (state.outbox.waiting_of(root), state.outbox.len()));
     // Without this exception, two entities with many requests for each other would deadlock: the answers of each wait
     // behind its own requests.
     let blocked = if outbox_len < session.options.outbox / 2 { session.outbox.lanes.blocked_of(root) } else { 0 };

@@ -35,7 +35,7 @@ impl ShardHost {
         let (key, deadline) = (command.key.clone(), Instant::now() + Duration::from_millis(wait_ms));
         // A new entity has no earlier tells.
         let since = self.machine().look_mut(|state| {
-            let is_new = state.entity_without_rebuild(&key).is_ok_and(|entity| entity.version == 0);
+            let is_new = state.entity_writer().entity_without_rebuild(&key).is_ok_and(|entity| entity.version == 0);
             if is_new { state.meta.next_effect + 1 } else { 0 }
         });
         // A block that awaits the command would contain it during the wait, too.
@@ -82,7 +82,8 @@ async fn until_settled(session: &Session, key: &EntityKey, after: u64, mut room:
     let entity_type = session.machine.registry().entity_type(&key.entity_type)?;
     let version = loop {
         let (version, watch) = session.machine.look_mut(|state| {
-            let entity = state.entity_without_rebuild(key).ok()?;
+            let mut entities = state.entity_writer();
+            let entity = entities.entity_without_rebuild(key).ok()?;
             let state = entity.state.as_ref()?;
             let is_in_progress =
                 guard("is_in_progress", &key.entity_type, || entity_type.is_in_progress(state)).ok()?;
@@ -96,7 +97,7 @@ async fn until_settled(session: &Session, key: &EntityKey, after: u64, mut room:
     let mut events = Vec::with_capacity(count);
     session.machine.look(|state| {
         for sequence in after + 1..=version {
-            let event = state.later_event(key, sequence).ok()??;
+            let event = state.entity_reader().later_event(key, sequence).ok()??;
             room = room.checked_sub(StoredEvent::HEAD_BYTES_MAX + event.bytes.len())?;
             events.push(event);
         }

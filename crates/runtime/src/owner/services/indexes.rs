@@ -36,7 +36,7 @@ impl<E: Entity> IndexReader<'_, E> {
     /// # Errors
     /// The index cannot be read.
     pub fn rows(&self, positions: Range<&[u8]>, limit: usize) -> Result<Option<Vec<IndexRow>>, Unavailable> {
-        self.state.index_rows(self.index, positions, limit).map_err(unreadable)
+        self.state.indexes.scan_ids(&self.state.overlay, self.index, positions, limit).map_err(unreadable)
     }
 
     /// The version and the state of a row's entity.
@@ -45,7 +45,7 @@ impl<E: Entity> IndexReader<'_, E> {
     /// The entity cannot be read.
     pub fn entity(&self, row: &IndexRow) -> Result<(u64, E::State), Unavailable> {
         let key = key_of::<E>(&row.id)?;
-        let found = self.state.with_state(&key, |state| state.downcast_ref::<E::State>().cloned());
+        let found = self.state.entity_reader().with_state(&key, |state| state.downcast_ref::<E::State>().cloned());
         let found = found.map_err(unreadable)?.and_then(|(version, state)| Some((version, state?)));
         found.ok_or_else(|| Unavailable::closed(&key, false))
     }
@@ -59,7 +59,12 @@ impl OwnedShard {
     /// The shard is held or being restored, or the owner was lost.
     pub async fn set_indexes<E: Entity>(&self, set: IndexSet) -> Result<(), Unavailable> {
         let (scope, version) = (set.scope.clone(), set.version);
-        let is_set = || self.0.machine.look(|state| state.index_version(E::TYPE, &scope)).map(|now| now >= version);
+        let is_set = || {
+            self.0
+                .machine
+                .look(|state| state.indexes.version(&state.overlay, E::TYPE, &scope))
+                .map(|now| now >= version)
+        };
         if is_set().map_err(unreadable)? {
             return Ok(());
         }
@@ -118,7 +123,10 @@ impl OwnedShard {
         positions: Range<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Vec<u8>>, Unavailable> {
-        let rows = self.0.machine.look(|state| state.scan_index((E::TYPE, scope, definition), positions, limit));
+        let rows = self
+            .0
+            .machine
+            .look(|state| state.indexes.scan(&state.overlay, (E::TYPE, scope, definition), positions, limit));
         Ok(rows.map_err(unreadable)?.into_iter().flatten().map(|(position, _)| position).collect())
     }
 
@@ -135,10 +143,16 @@ impl OwnedShard {
         mut visit: impl FnMut(&[u8], &str, u64, &E::State) -> ControlFlow<()>,
     ) -> Result<IndexWalk, Unavailable> {
         let walked = self.0.machine.look(|state| {
-            state.walk_index((E::TYPE, scope, definition), positions, limit, |position, id, version, state| {
-                let state = state.downcast_ref::<E::State>();
-                state.map_or(ControlFlow::Continue(()), |state| visit(position, id, version, state))
-            })
+            state.indexes.walk(
+                state.entity_reader(),
+                (E::TYPE, scope, definition),
+                positions,
+                limit,
+                |position, id, version, state| {
+                    let state = state.downcast_ref::<E::State>();
+                    state.map_or(ControlFlow::Continue(()), |state| visit(position, id, version, state))
+                },
+            )
         });
         walked.map_err(unreadable)
     }

@@ -8,18 +8,12 @@
 //! Each letter is in a [`Pool`], and pushes out only letters of that pool. The log entry names the pool, so all replicas
 //! drop the same letters, whichever release they run.
 
-use super::{AppliedState, Delivery, Outgoing};
-use crate::{
-    replica::{
-        entry::KeyedAnswer,
-        rows::{RowKind, decode, encode, keys},
-    },
-    request::CausalChain,
-};
-use quorate_entity::{EntityKey, ShardId, Versioned, codec::Tail};
+use super::Outgoing;
+use crate::replica::rows::{RowKind, decode, encode, keys, overlay::Overlay};
+use quorate_entity::{EntityKey, ShardId, codec::Tail};
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
-use std::{fmt, str::FromStr};
+use std::{collections::BTreeSet, fmt, ops::Deref, str::FromStr};
 
 /// Maximum number of dead letters per shard and pool. One more removes the oldest. This is a constant and not an option,
 /// because all replicas must use the same value.
@@ -95,117 +89,83 @@ impl EffectId {
     }
 }
 
-impl AppliedState {
-    pub fn load_letters(&mut self) -> Result<(), Error> {
+/// The numbers of a shard's dead letters. The letters themselves are rows.
+#[derive(Default)]
+pub struct DeadLetters {
+    numbers: BTreeSet<u64>,
+    /// Those of `numbers` that are in [`Pool::Tasks`].
+    tasks: BTreeSet<u64>,
+}
+
+impl DeadLetters {
+    pub(super) fn load(rows: &Overlay) -> Result<Self, Error> {
+        let mut loaded = Self::default();
         let mut start = keys::dead_letter(0);
         loop {
-            let page = self.overlay.scan(&start, RowKind::DeadLetter.end(), LOAD_STEP)?;
-            let Some((last, _)) = page.last() else { return Ok(()) };
+            let page = rows.scan(&start, RowKind::DeadLetter.end(), LOAD_STEP)?;
+            let Some((last, _)) = page.last() else { return Ok(loaded) };
             start = keys::join(&[last, &[0]]);
             for (key, value) in &page {
                 let Some(number) = keys::parse_number(key) else { continue };
-                self.letters.insert(number);
+                loaded.numbers.insert(number);
                 // A damaged letter is reported when it is read. It must not keep the shard from opening.
                 if decode::<DeadLetter>(value).is_ok_and(|letter| *letter.pool == Pool::Tasks) {
-                    self.task_letters.insert(number);
+                    loaded.tasks.insert(number);
                 }
             }
         }
     }
 
-    pub fn letter(&self, number: u64) -> Result<Option<DeadLetter>, Error> {
-        self.overlay.value(&keys::dead_letter(number))
+    pub fn read(&self, rows: &Overlay, number: u64) -> Result<Option<DeadLetter>, Error> {
+        rows.value(&keys::dead_letter(number))
     }
 
     /// Dead letters with numbers above `after`, oldest first.
-    pub fn letters_after(&self, after: u64, limit: usize) -> Result<Vec<(u64, DeadLetter)>, Error> {
-        let numbers = self.letters.range(after.saturating_add(1)..).take(limit);
-        let read = numbers.map(|number| Ok(self.letter(*number)?.map(|letter| (*number, letter))));
+    pub fn after(&self, rows: &Overlay, after: u64, limit: usize) -> Result<Vec<(u64, DeadLetter)>, Error> {
+        let numbers = self.numbers.range(after.saturating_add(1)..).take(limit);
+        let read = numbers.map(|number| Ok(self.read(rows, *number)?.map(|letter| (*number, letter))));
         read.filter_map(Result::transpose).collect()
     }
 
-    /// Moves an effect from the outbox to the dead letters.
-    pub fn bury(&mut self, number: u64, at_ms: u64, error: String) -> Result<(), Error> {
-        self.bury_in(Pool::Common, number, at_ms, error)
-    }
-
-    /// Like [`Self::bury`], into this pool.
-    pub fn bury_in(&mut self, pool: Pool, number: u64, at_ms: u64, error: String) -> Result<(), Error> {
-        let Some(outgoing) = self.outbox.get(&number).cloned() else { return Ok(()) };
-        self.drop_outgoing(number);
-        let letter = DeadLetter { outgoing, error, at_ms, pool: Tail(pool) };
-        self.overlay.replicated().put(keys::dead_letter(number), encode(&letter)?);
-        self.letters.insert(number);
+    /// Stores a letter, and drops the oldest ones of its pool if that has too many.
+    pub(super) fn add(&mut self, rows: &mut Overlay, number: u64, letter: &DeadLetter) -> Result<(), Error> {
+        let pool = *letter.pool;
+        rows.replicated().put(keys::dead_letter(number), encode(letter)?);
+        self.numbers.insert(number);
         if pool == Pool::Tasks {
-            self.task_letters.insert(number);
+            self.tasks.insert(number);
         }
-        while let Some(oldest) = self.excess_letter(pool) {
+        while let Some(oldest) = self.excess(pool) {
             tracing::error!(oldest, ?pool, "there are more than {LETTERS_MAX} dead letters; the oldest is dropped");
-            self.delete_letter(oldest);
+            self.delete(rows, oldest);
         }
         Ok(())
     }
 
-    /// Puts a dead letter back into the outbox, as a new effect with a new causal chain. Does nothing if the dead
-    /// letter is gone.
-    pub fn retry_letter(&mut self, number: u64, at_ms: u64, answer: Option<KeyedAnswer>) -> Result<(), Error> {
-        let Some(mut letter) = self.take_letter(number, answer)? else { return Ok(()) };
-        if let Delivery::Task(task) = &mut letter.outgoing.delivery {
-            task.first_number.get_or_insert(number);
-            // The new deadline allows as much time as the old one.
-            let lived = |deadline: u64| at_ms.saturating_add(deadline.saturating_sub(task.queued_at_ms));
-            task.deadline_ms = task.deadline_ms.map(lived);
-            task.queued_at_ms = at_ms;
-            (task.attempts, task.next_at_ms) = (0, 0);
-        }
-        let chain = self.next_link(CausalChain::default());
-        self.add_outgoing(&letter.outgoing.from, letter.outgoing.delivery, chain)
-    }
-
-    /// Deletes a dead letter. `notice` is a command that tells its entity about it. Does nothing if the dead letter is
-    /// gone.
-    pub fn discard_letter(
-        &mut self,
-        number: u64,
-        answer: Option<KeyedAnswer>,
-        notice: Option<Versioned>,
-    ) -> Result<(), Error> {
-        match (self.take_letter(number, answer)?, notice) {
-            (Some(letter), Some(command)) => {
-                let from = letter.outgoing.from;
-                let chain = self.next_link(CausalChain::default());
-                self.add_outgoing(&from, Delivery::Tell { to: from.clone(), command }, chain)
-            }
-            _ => Ok(()),
-        }
-    }
-
-    fn take_letter(&mut self, number: u64, answer: Option<KeyedAnswer>) -> Result<Option<DeadLetter>, Error> {
-        let Some(letter) = self.letter(number)? else { return Ok(None) };
-        self.delete_letter(number);
-        if let Some(answer) = answer {
-            let id = EffectId { shard: self.overlay.group().shard(), number };
-            self.keep_answer(&id.answers_at(), answer)?;
-        }
-        Ok(Some(letter))
-    }
-
     /// The oldest letter of a pool that has too many.
-    fn excess_letter(&self, pool: Pool) -> Option<u64> {
-        let tasks = self.task_letters.len();
+    fn excess(&self, pool: Pool) -> Option<u64> {
+        let tasks = self.tasks.len();
         match pool {
-            Pool::Tasks if tasks > LETTERS_MAX => self.task_letters.first().copied(),
-            Pool::Common if self.letters.len() - tasks > LETTERS_MAX => {
-                self.letters.difference(&self.task_letters).next().copied()
+            Pool::Tasks if tasks > LETTERS_MAX => self.tasks.first().copied(),
+            Pool::Common if self.numbers.len() - tasks > LETTERS_MAX => {
+                self.numbers.difference(&self.tasks).next().copied()
             }
             Pool::Tasks | Pool::Common => None,
         }
     }
 
-    fn delete_letter(&mut self, number: u64) {
-        self.letters.remove(&number);
-        self.task_letters.remove(&number);
-        self.overlay.replicated().delete(keys::dead_letter(number));
+    pub(super) fn delete(&mut self, rows: &mut Overlay, number: u64) {
+        self.numbers.remove(&number);
+        self.tasks.remove(&number);
+        rows.replicated().delete(keys::dead_letter(number));
+    }
+}
+
+impl Deref for DeadLetters {
+    type Target = BTreeSet<u64>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.numbers
     }
 }
 

@@ -1,27 +1,26 @@
-//! Applies the items of a log entry to the parts of the state.
+//! Applies the items of a log entry: decides whether an item takes effect, and passes it to the parts that it changes.
 
-use super::{
-    Answers, AppliedState, Delivery, QueuedTask, Timer, Timers,
-    dead_letters::{Pool, shorten},
-    hold::Stage,
-    unreadable_entry,
-};
+use super::{Answers, AppliedState, RejectedTell, Timers, dead_letters::Pool, erased, hold::Stage, unreadable_entry};
 use crate::{
     replica::{
-        entry::{self, ChangeRef, EffectRef, Item, Kept, KeyRef, KeyedAnswer, Outcome},
+        entry::{self, Change, ChangeRef, EffectRef, Item, Kept, KeyRef, KeyedAnswer, Outcome},
+        lists::IndexStep,
         registry::{Events, app_code::hand_off},
-        rows::keys,
-        transfer::moving::{Access, Step},
+        rows::{encode, keys},
+        transfer::{
+            backup::{Ignored, Restore},
+            moving::{Access, Step, tracking},
+        },
     },
-    request::{CausalChain, Cause},
+    request::Cause,
 };
-use quorate_entity::{EntityKey, GroupId, TimedTask, Versioned};
+use quorate_entity::{__private::invariant, EntityKey, GroupId};
 use quorate_storage::Error;
 
 impl AppliedState {
     #[cfg(test)]
     pub fn apply(&mut self, item: Item) -> Result<Outcome, Error> {
-        self.apply_encoded(&crate::replica::rows::encode(&item)?, None, &mut Vec::new())
+        self.apply_encoded(&encode(&item)?, None, &mut Vec::new())
     }
 
     /// Applies an item of the present entry. Adds the entity that it changes to `changed`.
@@ -33,18 +32,20 @@ impl AppliedState {
     ) -> Result<Outcome, Error> {
         let (index, group, before) = (self.current_entry.index, self.overlay.group(), self.meta.next_effect);
         let unreadable = |error| unreadable_entry(index, group, &error);
-        let (effect_numbers, outcome) = match ChangeRef::of(item, |key| self.shared_key(key)).map_err(unreadable)? {
+        let shared_key = |key: KeyRef<'_>| self.entities.shared_key(key);
+        let (effect_numbers, outcome) = match ChangeRef::of(item, shared_key).map_err(unreadable)? {
             Some(ref change) if !self.takes_changes() => (change.effects.len() as u64, Outcome::Refused { actual: 0 }),
             Some(ref mut change) => {
                 change.decoded = decoded;
                 let (key, effect_numbers) = (change.key.clone(), change.effects.len() as u64);
                 let is_new = change.base_version == 0;
-                let outcome = self.apply_indexed(change, Self::apply_change)?;
+                let outcome =
+                    if self.indexes.cover(&key) { self.apply_indexed(change)? } else { self.apply_change(change)? };
                 if matches!(outcome, Outcome::Changed { .. }) {
-                    self.track_entity(&key);
-                    self.count_record(&key, is_new);
+                    tracking::track_entity(&mut self.overlay, &self.entities, &key);
+                    tracking::count_record(&mut self.overlay, &self.entities, &key, is_new);
                     if is_new && self.registry.is_plain_value(&key) {
-                        self.write_through(&key)?;
+                        self.entity_writer().write_through(&key)?;
                     }
                     changed.push(key);
                 }
@@ -61,7 +62,7 @@ impl AppliedState {
         Ok(outcome)
     }
 
-    pub(super) fn takes_changes(&self) -> bool {
+    fn takes_changes(&self) -> bool {
         !self.restores.under_way() && self.hold.stage() != Stage::Complete && self.moving.access() == Access::Open
     }
 
@@ -72,47 +73,38 @@ impl AppliedState {
         }
         match item {
             // A chunk rebuilds many entities. Each would otherwise move the tasks of this thread to another one.
-            Item::Restore { backup, step } => hand_off(|| self.restore(backup, step)),
-            Item::BeginRestore { backup, cluster, head } => hand_off(|| self.begin_restore(backup, cluster, head)),
+            Item::Restore { backup, step } => hand_off(|| self.step_restore(backup, step, Ignored::Leases)),
+            Item::BeginRestore { backup, cluster, head } => {
+                hand_off(|| self.step_restore(backup, Restore::Begin { cluster, head }, Ignored::LeasesAndFeed))
+            }
             // Its change is refused like any other if the shard takes none.
             Item::RejectedTell { change, tell } => self.apply_rejected_tell(change, &tell),
             // The owner proposed these before the restore began.
             Item::Rejected { .. } if self.restores.under_way() => Ok(Outcome::Refused { actual: 0 }),
             _ if self.restores.under_way() => Ok(Outcome::Done),
-            Item::Move(step @ Step::Chunk(_)) => hand_off(|| self.step_move(step)).map(|()| Outcome::Done),
-            Item::Move(step) => self.step_move(step).map(|()| Outcome::Done),
+            Item::Move(step @ Step::Chunk(_)) => done(hand_off(|| self.step_move(step))),
+            Item::Move(step) => done(self.step_move(step)),
             Item::Index(step) if self.moving.access() == Access::Filling => hand_off(|| self.step_indexes(step)),
             _ if self.moving.access() != Access::Open => Ok(Outcome::Refused { actual: 0 }),
-            Item::Hold(step) => {
-                self.hold.step(&mut self.overlay, &self.outbox, step)?;
-                Ok(Outcome::Done)
-            }
+            Item::Hold(step) => done(self.hold.step(&mut self.overlay, &self.outbox, step)),
             _ if self.hold.stage() == Stage::Complete => Ok(Outcome::Refused { actual: 0 }),
             // `ChangeRef` reads every change that has the shortest form of its tag, and no owner writes another form.
             Item::Change(_) => Ok(Outcome::Refused { actual: 0 }),
             Item::Index(step) => hand_off(|| self.step_indexes(step)),
             Item::EffectsDone(numbers) => {
                 for number in numbers {
-                    self.drop_outgoing(number);
+                    self.outbox.remove(&mut self.overlay, number);
                 }
                 Ok(Outcome::Done)
             }
             Item::TellsDone { source, below } => {
-                self.received.raise_watermark(&mut self.overlay, GroupId(source.0), below)?;
-                Ok(Outcome::Done)
+                done(self.received.raise_watermark(&mut self.overlay, GroupId(source.0), below))
             }
             Item::TaskFailed { number, attempts, retry_at_ms, error } => {
-                self.note_failure(number, attempts, retry_at_ms, error)?;
-                Ok(Outcome::Done)
+                done(self.outbox.note_failure(&mut self.overlay, number, attempts, retry_at_ms, error))
             }
-            Item::TimerDone { at_ms, number } => {
-                self.timers.remove(&mut self.overlay, at_ms, number)?;
-                Ok(Outcome::Done)
-            }
-            Item::TimerToOutbox { at_ms, number } => {
-                self.move_timer(at_ms, number)?;
-                Ok(Outcome::Done)
-            }
+            Item::TimerDone { at_ms, number } => done(self.timers.remove(&mut self.overlay, at_ms, number)),
+            Item::TimerToOutbox { at_ms, number } => done(self.effect_writer().move_timer(at_ms, number)),
             Item::TimerPostponed { at_ms, number, until_ms } => {
                 if let Some(timer) = self.timers.remove(&mut self.overlay, at_ms, number)? {
                     self.timers.set(&mut self.overlay, until_ms, number, &timer)?;
@@ -122,68 +114,76 @@ impl AppliedState {
             Item::TimerGivenUp { at_ms, number, error } => {
                 // No effect gets this number if the timer is gone.
                 let tell = self.meta.next_effect + 1;
-                self.move_timer(at_ms, number)?;
-                self.bury(tell, at_ms, error)?;
-                Ok(Outcome::Done)
+                self.effect_writer().move_timer(at_ms, number)?;
+                done(self.effect_writer().bury(Pool::Common, tell, at_ms, error))
             }
-            Item::SetStopped { key, stopped, answer } => {
-                self.set_stopped(key, stopped, answer)?;
-                Ok(Outcome::Done)
-            }
+            Item::SetStopped { key, stopped, answer } => done(self.set_stopped(key, stopped, answer)),
             Item::ForgetKeys { before_ms, limit } => {
-                self.answers.forget(&mut self.overlay, before_ms, limit as usize)?;
-                Ok(Outcome::Done)
+                done(self.answers.forget(&mut self.overlay, before_ms, limit as usize))
             }
-            Item::Feed(step) => {
-                self.step_feed(step)?;
-                Ok(Outcome::Done)
-            }
+            Item::Feed(step) => done(self.feed.step(&mut self.overlay, self.current_entry.index, step)),
             Item::GiveUp { number, at_ms, error } => {
-                self.bury(number, at_ms, error)?;
-                Ok(Outcome::Done)
+                done(self.effect_writer().bury(Pool::Common, number, at_ms, error))
             }
             Item::RetryDeadLetter { number, at_ms, answer } => {
-                self.retry_letter(number, at_ms, answer)?;
-                Ok(Outcome::Done)
+                done(self.effect_writer().retry_letter(number, at_ms, answer))
             }
             Item::DiscardDeadLetter { number, answer, notice } => {
-                self.discard_letter(number, answer, notice)?;
-                Ok(Outcome::Done)
+                done(self.effect_writer().discard_letter(number, answer, notice))
             }
             Item::Rejected { key, base_version, answer } => self.apply_rejection(&key, base_version, answer),
         }
     }
 
-    /// Replaces a timer by a tell from its entity to itself.
-    fn move_timer(&mut self, at_ms: u64, number: u64) -> Result<(), Error> {
-        let Some(timer) = self.timers.remove(&mut self.overlay, at_ms, number)? else { return Ok(()) };
-        let tell = Delivery::Tell { to: timer.entity.clone(), command: timer.command };
-        self.add_outgoing(&timer.entity, tell, self.next_link(timer.chain))
+    fn step_indexes(&mut self, step: IndexStep) -> Result<Outcome, Error> {
+        let (indexes, mut entities) = self.indexes_and_entities();
+        done(indexes.step(&mut entities, step))
+    }
+
+    /// Applies a change, and updates the entity's rows in the indexes of its scope.
+    fn apply_indexed(&mut self, change: &mut ChangeRef<'_>) -> Result<Outcome, Error> {
+        let (indexes, mut entities) = self.indexes_and_entities();
+        let before = indexes.rows_before(&mut entities, &change.key)?;
+        let outcome = self.apply_change(change)?;
+        let (indexes, mut entities) = self.indexes_and_entities();
+        indexes.replace_rows(&mut entities, &change.key, &before)?;
+        Ok(outcome)
     }
 
     fn apply_change(&mut self, change: &mut ChangeRef<'_>) -> Result<Outcome, Error> {
         if self.has_happened(change)? {
             return Ok(Outcome::Duplicate);
         }
-        let actual = self.entity_without_rebuild(&change.key)?.version;
+        let actual = self.entity_writer().entity_without_rebuild(&change.key)?.version;
         if actual != change.base_version {
             return Ok(Outcome::Refused { actual });
         }
-        let version = self.fold(change)?;
-        self.note_in_feed(change, version);
+        invariant!(
+            self.takes_changes(),
+            "HELD-MEANS-STILL, ONE-LAYOUT-SERVES: {} changes in a closed shard",
+            change.key
+        );
+        let version_floor = self.restores.version_floor();
+        let version = self.entity_writer().fold(change, version_floor)?;
+        self.feed.note(change, version);
         self.take_cause(&change.cause, change.at_ms)?;
         if let Some(answer) = change.answer {
             self.answers.keep(&mut self.overlay, self.current_entry, &change.key, answer, false)?;
         }
-        let (chain, before) = (self.next_link(change.chain), self.meta.next_effect);
+        let (chain, before) = (self.effect_writer().next_link(change.chain), self.meta.next_effect);
         for (at, effect) in (0..).zip(change.effects.drain(..)) {
             self.meta.next_effect = before + at;
             match effect {
-                EffectRef::Retire => self.retire(&change.key, version)?,
-                EffectRef::Erase => self.erase(&change.key)?,
+                EffectRef::Retire => {
+                    Timers::cancel_all(&mut self.overlay, &change.key)?;
+                    erased::note_version(&mut self.overlay, &change.key, version)?;
+                }
+                EffectRef::Erase => self.entity_writer().erase(&change.key)?,
                 EffectRef::ForgetHistory if change.events.is_empty() || change.base_version == 0 => {}
-                EffectRef::ForgetHistory => self.forget_history(&change.key, version - change.events.len() as u64)?,
-                effect => self.add_effect(&change.key, effect, change.at_ms, chain)?,
+                EffectRef::ForgetHistory => {
+                    self.entity_writer().forget_history(&change.key, version - change.events.len() as u64)?
+                }
+                effect => self.effect_writer().add(&change.key, effect, change.at_ms, chain)?,
             }
         }
         Ok(Outcome::Changed { version })
@@ -195,12 +195,33 @@ impl AppliedState {
         if self.answer(key, &answer.idempotency_key)?.is_some() {
             return Ok(Outcome::Duplicate);
         }
-        let version = self.entity_without_rebuild(key)?.version;
+        let version = self.entity_writer().entity_without_rebuild(key)?.version;
         if version != base_version {
             return Ok(Outcome::Refused { actual: version });
         }
         self.answers.keep(&mut self.overlay, self.current_entry, key, (&answer).into(), true)?;
         Ok(Outcome::Changed { version })
+    }
+
+    /// Applies the empty change that settles a tell, and records the rejection if that takes effect.
+    fn apply_rejected_tell(&mut self, change: Change, tell: &RejectedTell) -> Result<Outcome, Error> {
+        let receiver = change.key.clone();
+        let outcome = self.apply_encoded(&encode(&Item::Change(change))?, None, &mut Vec::new())?;
+        if matches!(outcome, Outcome::Changed { .. }) {
+            self.rejected_tells.add(&mut self.overlay, receiver, tell)?;
+        }
+        Ok(outcome)
+    }
+
+    fn set_stopped(&mut self, key: EntityKey, stopped: bool, answer: Option<KeyedAnswer>) -> Result<(), Error> {
+        if let Some(answer) = answer
+            // Keep the entity's own answers.
+            && self.answer(&key, &answer.idempotency_key)?.is_none()
+        {
+            self.keep_answer(&key, answer)?;
+        }
+        self.stopped.set(&mut self.overlay, key, stopped);
+        Ok(())
     }
 
     pub fn keep_answer(&mut self, entity: &EntityKey, answer: KeyedAnswer) -> Result<(), Error> {
@@ -248,61 +269,23 @@ impl AppliedState {
     pub(super) fn take_cause(&mut self, cause: &Cause, now_ms: u64) -> Result<(), Error> {
         match cause {
             Cause::Client => {}
-            Cause::Effect { source, number, .. } if *source == self.overlay.group() => self.drop_outgoing(*number),
+            Cause::Effect { source, number, .. } if *source == self.overlay.group() => {
+                self.outbox.remove(&mut self.overlay, *number)
+            }
             Cause::Effect { source, number, done_below } => {
                 self.received.add(&mut self.overlay, *source, *number, *done_below)?
             }
             Cause::Timer { at_ms, number } => _ = self.timers.remove(&mut self.overlay, *at_ms, *number)?,
-            Cause::Task { number, dead: Some(error) } => self.bury(*number, now_ms, error.clone())?,
-            Cause::Task { number, dead: None } => self.drop_outgoing(*number),
+            Cause::Task { number, dead: Some(error) } => {
+                self.effect_writer().bury(Pool::Common, *number, now_ms, error.clone())?
+            }
+            Cause::Task { number, dead: None } => self.outbox.remove(&mut self.overlay, *number),
         }
         Ok(())
     }
+}
 
-    pub(super) fn add_effect(
-        &mut self,
-        from: &EntityKey,
-        effect: EffectRef<'_>,
-        now_ms: u64,
-        chain: CausalChain,
-    ) -> Result<(), Error> {
-        match effect {
-            EffectRef::Tell { entity_type, id, command } => match EntityKey::check_id(id) {
-                Ok(()) => {
-                    let to = self.shared_key(KeyRef { entity_type, id });
-                    let command = Versioned { version: command.version, bytes: command.bytes.to_vec() };
-                    self.add_outgoing(from, Delivery::Tell { to, command }, chain)?;
-                }
-                // Owners refuse such decisions before they are proposed: see `Registry::check_effect`.
-                Err(error) => tracing::error!(entity = %from, %error, "an effect names no entity and is dropped"),
-            },
-            EffectRef::Task(task) => {
-                self.add_outgoing(from, Delivery::Task(QueuedTask::new(task, now_ms)), chain)?;
-            }
-            EffectRef::TimedTask(TimedTask { task, run_at_ms, deadline_ms }) => {
-                let queued = QueuedTask { next_at_ms: run_at_ms, deadline_ms, ..QueuedTask::new(task, now_ms) };
-                self.add_outgoing(from, Delivery::Task(queued), chain.until(run_at_ms, now_ms))?;
-            }
-            EffectRef::Schedule { name, at_ms, command } => {
-                self.meta.next_timer += 1;
-                let chain = chain.until(at_ms, now_ms);
-                let timer = Timer { entity: from.clone(), name, command, chain };
-                self.timers.set(&mut self.overlay, at_ms, self.meta.next_timer, &timer)?;
-            }
-            EffectRef::CancelSchedule { name } => Timers::cancel(&mut self.overlay, from, name)?,
-            EffectRef::DeadLetter { task, attempts, error } => {
-                let queued = QueuedTask { attempts, ..QueuedTask::new(task, now_ms) };
-                self.add_outgoing(from, Delivery::Task(queued), chain)?;
-                self.bury(self.meta.next_effect, now_ms, shorten(error))?;
-            }
-            EffectRef::TaskLetter { task, attempts, error } => {
-                let queued = QueuedTask { attempts, ..QueuedTask::new(task, now_ms) };
-                self.add_outgoing(from, Delivery::Task(queued), chain)?;
-                self.bury_in(Pool::Tasks, self.meta.next_effect, now_ms, shorten(error))?;
-            }
-            // They change the entity itself: see `apply_change`.
-            EffectRef::Erase | EffectRef::ForgetHistory | EffectRef::StartVersion(_) | EffectRef::Retire => {}
-        }
-        Ok(())
-    }
+/// The outcome of an item that cannot be refused any more.
+fn done<T>(result: Result<T, Error>) -> Result<Outcome, Error> {
+    result.map(|_| Outcome::Done)
 }

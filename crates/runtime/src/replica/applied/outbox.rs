@@ -1,14 +1,14 @@
 //! The effects that wait for delivery.
 
-use super::AppliedState;
 use crate::{
-    replica::rows::{RowKind, decode, encode_in_buffer, keys},
+    replica::rows::{RowKind, decode, encode_in_buffer, keys, overlay::Overlay},
     request::CausalChain,
 };
 use foldhash::HashMap;
 use quorate_entity::{__private::invariant, EntityKey, Task, Versioned};
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, ops::Deref};
 
 /// An effect that waits for delivery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,9 +55,10 @@ pub struct QueuedTask {
     pub last_error: Option<String>,
 }
 
-/// Facts about [`AppliedState::outbox`]. Only this module changes the two, so they agree.
+/// The effects by their numbers. Others read them as a map. Only this module changes them, so the other fields agree.
 #[derive(Default)]
-pub(super) struct OutboxIndex {
+pub struct Outbox {
+    effects: BTreeMap<u64, Outgoing>,
     /// The rows of effects up to this number are written. The others follow at the end of the log entry, so that an effect
     /// that is delivered in the entry of its cause needs no row.
     written: u64,
@@ -85,94 +86,96 @@ impl QueuedTask {
     }
 }
 
-impl AppliedState {
-    pub(super) fn load_outbox(&mut self) -> Result<(), Error> {
-        self.outbox.clear();
-        self.outbox_index = OutboxIndex::default();
-        for (key, value) in self.overlay.scan_all(RowKind::Outbox)? {
+impl Deref for Outbox {
+    type Target = BTreeMap<u64, Outgoing>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.effects
+    }
+}
+
+impl Outbox {
+    /// `last_number` is the last number that the shard has given to an effect.
+    pub(super) fn load(rows: &Overlay, last_number: u64) -> Result<Self, Error> {
+        let mut outbox = Self::default();
+        for (key, value) in rows.scan_all(RowKind::Outbox)? {
             if let Some(number) = keys::parse_number(&key) {
-                self.insert_outgoing(number, decode(&value)?);
+                outbox.insert(number, decode(&value)?);
             }
         }
         // While a backup is being restored, there are rows with higher numbers.
-        let last = self.outbox.last_key_value().map_or(0, |(last, _)| *last);
-        self.outbox_index.written = last.max(self.meta.next_effect);
-        Ok(())
+        let last = outbox.effects.last_key_value().map_or(0, |(last, _)| *last);
+        outbox.written = last.max(last_number);
+        Ok(outbox)
     }
 
-    /// The causal chain for the effects of a command whose own chain is `chain`.
-    pub fn next_link(&self, chain: CausalChain) -> CausalChain {
-        chain.next(self.overlay.group(), self.meta.next_effect)
-    }
-
-    pub fn add_outgoing(&mut self, from: &EntityKey, delivery: Delivery, chain: CausalChain) -> Result<(), Error> {
-        self.meta.next_effect += 1;
-        self.insert_outgoing(self.meta.next_effect, Outgoing { from: from.clone(), delivery, chain });
-        Ok(())
+    pub(super) fn first_tell(&self) -> Option<u64> {
+        self.first_tell
     }
 
     /// Writes the outbox rows of new effects.
-    pub(super) fn write_effects(&mut self) -> Result<(), Error> {
-        for (number, outgoing) in self.outbox.range(self.outbox_index.written + 1..) {
-            self.overlay.replicated().put_new(keys::outbox(*number), encode_in_buffer(outgoing)?);
+    pub(super) fn write(&mut self, rows: &mut Overlay, last_number: u64) -> Result<(), Error> {
+        for (number, outgoing) in self.effects.range(self.written + 1..) {
+            rows.replicated().put_new(keys::outbox(*number), encode_in_buffer(outgoing)?);
         }
-        self.outbox_index.written = self.outbox_index.written.max(self.meta.next_effect);
+        self.written = self.written.max(last_number);
         Ok(())
     }
 
-    fn insert_outgoing(&mut self, number: u64, outgoing: Outgoing) {
-        *self.outbox_index.by_root.entry(outgoing.chain.root).or_default() += 1;
+    pub(super) fn insert(&mut self, number: u64, outgoing: Outgoing) {
+        *self.by_root.entry(outgoing.chain.root).or_default() += 1;
         if matches!(outgoing.delivery, Delivery::Tell { .. }) {
-            self.outbox_index.first_tell = Some(self.outbox_index.first_tell.map_or(number, |first| first.min(number)));
+            self.first_tell = Some(self.first_tell.map_or(number, |first| first.min(number)));
         }
-        self.outbox_index.payload_bytes += outgoing.delivery.payload_bytes();
-        let replaced = self.outbox.insert(number, outgoing);
+        self.payload_bytes += outgoing.delivery.payload_bytes();
+        let replaced = self.effects.insert(number, outgoing);
         invariant!(replaced.is_none(), "NUMBERS-GO-ON: two effects have the number {number}");
     }
 
-    pub fn drop_outgoing(&mut self, number: u64) {
-        let Some(outgoing) = self.outbox.remove(&number) else { return };
-        self.outbox_index.payload_bytes -= outgoing.delivery.payload_bytes();
-        if self.outbox_index.first_tell == Some(number) {
+    pub(super) fn remove(&mut self, rows: &mut Overlay, number: u64) {
+        let Some(outgoing) = self.effects.remove(&number) else { return };
+        self.payload_bytes -= outgoing.delivery.payload_bytes();
+        if self.first_tell == Some(number) {
             // Numbers only rise, so this search passes each job at most once.
-            let next = self.outbox.range(number..).find(|(_, later)| matches!(later.delivery, Delivery::Tell { .. }));
-            self.outbox_index.first_tell = next.map(|(number, _)| *number);
+            let next = self.effects.range(number..).find(|(_, later)| matches!(later.delivery, Delivery::Tell { .. }));
+            self.first_tell = next.map(|(number, _)| *number);
         }
-        if number <= self.outbox_index.written {
-            self.overlay.replicated().delete(keys::outbox(number));
+        if number <= self.written {
+            rows.replicated().delete(keys::outbox(number));
         }
         let root = outgoing.chain.root;
-        if let Some(waiting) = self.outbox_index.by_root.get_mut(&root) {
+        if let Some(waiting) = self.by_root.get_mut(&root) {
             *waiting -= 1;
             if *waiting == 0 {
-                self.outbox_index.by_root.remove(&root);
+                self.by_root.remove(&root);
             }
         }
     }
 
-    /// The lowest number of a tell in the outbox, or the next number if there is none. Receivers ignore lower numbers, so
-    /// a late copy of a dead letter has no effect. Tasks do not count, because they can wait for months.
-    pub fn first_waiting_tell(&self) -> u64 {
-        self.outbox_index.first_tell.unwrap_or(self.meta.next_effect + 1)
-    }
-
     /// True if the outbox has reached this number of effects, or this size of their payloads.
-    pub fn is_outbox_full(&self, effects_max: usize, bytes_max: usize) -> bool {
-        self.outbox.len() >= effects_max || self.outbox_index.payload_bytes >= bytes_max
+    pub fn is_full(&self, effects_max: usize, bytes_max: usize) -> bool {
+        self.effects.len() >= effects_max || self.payload_bytes >= bytes_max
     }
 
     /// Number of effects in the outbox with this root.
     pub fn waiting_of(&self, root: u32) -> usize {
-        self.outbox_index.by_root.get(&root).copied().unwrap_or_default()
+        self.by_root.get(&root).copied().unwrap_or_default()
     }
 
-    pub(super) fn note_failure(&mut self, number: u64, failures: u32, at_ms: u64, error: String) -> Result<(), Error> {
-        if let Some(outgoing) = self.outbox.get_mut(&number) {
+    pub(super) fn note_failure(
+        &mut self,
+        rows: &mut Overlay,
+        number: u64,
+        failures: u32,
+        at_ms: u64,
+        error: String,
+    ) -> Result<(), Error> {
+        if let Some(outgoing) = self.effects.get_mut(&number) {
             if let Delivery::Task(task) = &mut outgoing.delivery {
                 (task.attempts, task.next_at_ms, task.last_error) = (failures, at_ms, Some(error));
             }
-            if number <= self.outbox_index.written {
-                self.overlay.replicated().put(keys::outbox(number), encode_in_buffer(outgoing)?);
+            if number <= self.written {
+                rows.replicated().put(keys::outbox(number), encode_in_buffer(outgoing)?);
             }
         }
         Ok(())

@@ -79,7 +79,7 @@ fn after<const IS_PLAIN: bool>(storage: &Arc<dyn Storage>, steps: &[Step]) -> Ap
         };
         let (key, cause, chain) =
             (EntityKey::new("note", id.to_string()).unwrap(), Cause::Client, CausalChain::default());
-        let base_version = state.entity(&key).unwrap().version;
+        let base_version = state.entity_writer().entity(&key).unwrap().version;
         let change = Change { key, base_version, at_ms: 1, events, effects, cause, chain, answer: None };
         state.apply(Item::Change(change)).unwrap();
     }

@@ -3,11 +3,7 @@
 //! A record has no data of the command, because the erasure of the sender would not reach it. It is deleted with the
 //! history of its receiver.
 
-use super::AppliedState;
-use crate::replica::{
-    entry::{Change, Item, Outcome},
-    rows::{RowKind, decode, encode, keys, overlay::Overlay},
-};
+use crate::replica::rows::{RowKind, decode, encode, keys, overlay::Overlay};
 use foldhash::HashMap;
 use quorate_entity::EntityKey;
 use quorate_storage::Error;
@@ -65,7 +61,7 @@ impl RejectedTells {
         while self.remove_oldest(rows, receiver) {}
     }
 
-    fn add(&mut self, rows: &mut Overlay, receiver: EntityKey, tell: &RejectedTell) -> Result<(), Error> {
+    pub(super) fn add(&mut self, rows: &mut Overlay, receiver: EntityKey, tell: &RejectedTell) -> Result<(), Error> {
         let number = self.receivers.last_key_value().map_or(0, |(last, _)| last + 1);
         rows.replicated().put(row_key(number), encode(&(&receiver, tell))?);
         if self.numbers.get(&receiver).is_some_and(|numbers| numbers.len() >= OF_ENTITY_MAX) {
@@ -98,18 +94,6 @@ impl RejectedTells {
     }
 }
 
-impl AppliedState {
-    /// Applies the empty change that settles a tell, and records the rejection if that takes effect.
-    pub(super) fn apply_rejected_tell(&mut self, change: Change, tell: &RejectedTell) -> Result<Outcome, Error> {
-        let receiver = change.key.clone();
-        let outcome = self.apply_encoded(&encode(&Item::Change(change))?, None, &mut Vec::new())?;
-        if matches!(outcome, Outcome::Changed { .. }) {
-            self.rejected_tells.add(&mut self.overlay, receiver, tell)?;
-        }
-        Ok(outcome)
-    }
-}
-
 fn row_key(number: u64) -> keys::Key {
     keys::join(&[RowKind::RejectedTell.prefix(), &number.to_be_bytes()])
 }
@@ -117,7 +101,13 @@ fn row_key(number: u64) -> keys::Key {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::request::{CausalChain, Cause};
+    use crate::{
+        replica::{
+            applied::AppliedState,
+            entry::{Change, Item, Outcome},
+        },
+        request::{CausalChain, Cause},
+    };
     use quorate_entity::GroupId;
     use quorate_storage::MemoryStorage;
     use std::sync::Arc;
@@ -179,7 +169,7 @@ mod tests {
         for (id, number) in [("a", 1), ("b", 2), ("a", 3)] {
             reject(&mut state, id, number);
         }
-        state.erase(&key("a")).unwrap();
+        state.entity_writer().erase(&key("a")).unwrap();
         assert_eq!(state.overlay.scan_all(RowKind::RejectedTell).unwrap().len(), 1);
         assert_eq!((times(&state, "a"), times(&state, "b")), (vec![], vec![2]));
     }

@@ -3,35 +3,35 @@
 //! The list is part of the applied state, so every owner knows it. Commands from other entities are refused, as by a
 //! frozen entity: see [`crate::owner::retry_limit`].
 
-use super::AppliedState;
-use crate::replica::{
-    entry::KeyedAnswer,
-    rows::{RowKind, keys},
-};
+use crate::replica::rows::{RowKind, keys, overlay::Overlay};
 use bytes::Bytes;
 use quorate_entity::EntityKey;
 use quorate_storage::Error;
+use std::collections::BTreeSet;
 
-impl AppliedState {
-    pub fn load_stopped(&mut self) -> Result<(), Error> {
-        let rows = self.overlay.scan_all(RowKind::Stopped)?;
-        self.stopped = rows.iter().filter_map(|(key, _)| keys::parse_stopped(key)).collect();
-        Ok(())
+#[derive(Default)]
+pub struct Stopped(BTreeSet<EntityKey>);
+
+impl Stopped {
+    pub(super) fn load(rows: &Overlay) -> Result<Self, Error> {
+        let rows = rows.scan_all(RowKind::Stopped)?;
+        Ok(Self(rows.iter().filter_map(|(key, _)| keys::parse_stopped(key)).collect()))
     }
 
-    pub fn set_stopped(&mut self, key: EntityKey, stopped: bool, answer: Option<KeyedAnswer>) -> Result<(), Error> {
-        if let Some(answer) = answer
-            // Keep the entity's own answers.
-            && self.answer(&key, &answer.idempotency_key)?.is_none()
-        {
-            self.keep_answer(&key, answer)?;
-        }
+    pub fn contains(&self, key: &EntityKey) -> bool {
+        self.0.contains(key)
+    }
+
+    pub fn count(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn set(&mut self, rows: &mut Overlay, key: EntityKey, stopped: bool) {
         if stopped {
-            self.overlay.replicated().put(keys::stopped(&key), Bytes::new());
-            self.stopped.insert(key);
-        } else if self.stopped.remove(&key) {
-            self.overlay.replicated().delete(keys::stopped(&key));
+            rows.replicated().put(keys::stopped(&key), Bytes::new());
+            self.0.insert(key);
+        } else if self.0.remove(&key) {
+            rows.replicated().delete(keys::stopped(&key));
         }
-        Ok(())
     }
 }

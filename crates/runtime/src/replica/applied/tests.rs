@@ -6,6 +6,7 @@ use crate::{
 use proptest::{collection::vec, prelude::*};
 use quorate_entity::Effect;
 use quorate_storage::{MemoryStorage, Write};
+use std::collections::{BTreeMap, BTreeSet};
 
 fn state() -> AppliedState {
     let storage = Arc::new(MemoryStorage::new());
@@ -89,16 +90,19 @@ fn commands_of_clients_have_roots_of_their_own_in_all_shards() {
         let storage = Arc::new(MemoryStorage::new());
         let mut state = AppliedState::open(storage, GroupId(group), Arc::new(Registry::default())).expect("it opens");
         for _ in 0..100 {
-            let chain = state.next_link(CausalChain::default());
+            let chain = state.effect_writer().next_link(CausalChain::default());
             assert!(roots.insert(chain.root), "{chain:?}");
             let tell = EffectRef::Tell {
                 entity_type: "guest",
                 id: "ada",
                 command: entry::VersionedRef { version: 1, bytes: &[] },
             };
-            state.add_effect(&entity(), tell, 0, chain).expect("applies");
+            state.effect_writer().add(&entity(), tell, 0, chain).expect("applies");
         }
-        assert_eq!(state.next_link(CausalChain { root: 7, length: 3 }), CausalChain { root: 7, length: 4 });
+        assert_eq!(
+            state.effect_writer().next_link(CausalChain { root: 7, length: 3 }),
+            CausalChain { root: 7, length: 4 }
+        );
     }
 }
 
@@ -135,12 +139,14 @@ fn a_history_is_the_same_whether_its_entity_is_cached_or_not() {
     }
     let pages = |state: &AppliedState| {
         let asked = (0..=41).chain([u64::MAX]).flat_map(|after| [0, 3, 100].map(|limit| (after, limit)));
-        asked.map(|(after, limit)| state.history(&entity(), after, limit).expect("readable")).collect::<Vec<_>>()
+        asked
+            .map(|(after, limit)| state.entity_reader().history(&entity(), after, limit).expect("readable"))
+            .collect::<Vec<_>>()
     };
     let cached = pages(&state);
     assert_eq!(cached[2].iter().map(|event| event.sequence).collect::<Vec<_>>(), (21..=40).collect::<Vec<_>>());
     checkpoint(&mut state);
-    assert!(state.entities.is_empty());
+    assert!(state.entities.iter().next().is_none());
     assert_eq!(pages(&state), cached);
 }
 
@@ -190,11 +196,11 @@ fn outbox_is_full_until_its_large_payloads_are_delivered() {
     let mut state = state();
     let job = || Effect::Task(quorate_entity::Task::new("mail", "tag", "x".repeat(600)));
     entry(&mut state, 1, vec![change(Cause::Client, vec![job(), job(), tell()])]);
-    assert!(state.is_outbox_full(10, 1000) && !state.is_outbox_full(10, 2000) && state.is_outbox_full(3, 2000));
+    assert!(state.outbox.is_full(10, 1000) && !state.outbox.is_full(10, 2000) && state.outbox.is_full(3, 2000));
     state.load().expect("readable");
-    assert!(state.is_outbox_full(10, 1000) && !state.is_outbox_full(10, 2000));
+    assert!(state.outbox.is_full(10, 1000) && !state.outbox.is_full(10, 2000));
     entry(&mut state, 2, vec![Item::EffectsDone(vec![1])]);
-    assert!(!state.is_outbox_full(10, 1000));
+    assert!(!state.outbox.is_full(10, 1000));
 }
 
 #[test]
@@ -279,7 +285,8 @@ fn a_state_that_cannot_be_stored_is_left_out_of_checkpoints_and_folded_again() {
     checkpoint(&mut state);
     for mut state in [state, open()] {
         for size in sizes {
-            let entity = state.entity(&key(size)).expect("readable");
+            let mut entities = state.entity_writer();
+            let entity = entities.entity(&key(size)).expect("readable");
             let found = entity.state.as_ref().and_then(|state| state.downcast_ref::<Air>()).expect("folded");
             assert_eq!((entity.version, found.0), (1, Some(size)));
             assert_eq!(state.encoded_state(&key(size)).expect("readable"), (1, None), "readers fold it, too");
@@ -317,7 +324,7 @@ fn timers_follow(steps: Vec<TimerStep>) {
     let mut state = state();
     let mut model: BTreeMap<(u64, u64), String> = BTreeMap::new();
     let schedule = |state: &mut AppliedState, effect: EffectRef<'_>| {
-        state.add_effect(&entity(), effect, 0, CausalChain::default()).expect("applies")
+        state.effect_writer().add(&entity(), effect, 0, CausalChain::default()).expect("applies")
     };
     for step in steps {
         match step {

@@ -71,6 +71,19 @@ impl Timers {
         rows.value(&keys::timer(at_ms, number))
     }
 
+    /// Up to `limit` timers of an entity with their due times, in the order of their names.
+    pub fn of(rows: &Overlay, key: &EntityKey, limit: usize) -> Result<Vec<(u64, Timer)>, Error> {
+        let start = keys::timer_name(key, "");
+        // No text contains this byte.
+        let end = keys::join(&[&start, &[0xff]]);
+        let mut timers = Vec::new();
+        for (_, value) in rows.scan(&start, &end, limit)? {
+            let (at_ms, number) = decode(&value)?;
+            timers.extend(Self::get(rows, at_ms, number)?.map(|timer| (at_ms, timer)));
+        }
+        Ok(timers)
+    }
+
     /// Adds a timer, in place of its entity's timer with the same name.
     pub(super) fn set(&mut self, rows: &mut Overlay, at_ms: u64, number: u64, timer: &Timer) -> Result<(), Error> {
         Self::cancel(rows, &timer.entity, &timer.name)?;

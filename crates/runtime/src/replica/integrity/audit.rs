@@ -12,7 +12,6 @@
 
 use super::random_key::random_key;
 use crate::replica::{
-    applied::AppliedState,
     machine::ShardMachine,
     registry::{
         EntityType, State,
@@ -64,14 +63,10 @@ pub struct Auditor {
 
 impl Auditor {
     /// Queues changed entities for a check.
-    pub fn note(&self, changed: Vec<EntityKey>) {
-        self.note_each(changed.into_iter());
-    }
-
-    pub(in crate::replica) fn note_each(&self, changed: impl Iterator<Item = EntityKey>) {
+    pub(in crate::replica) fn note(&self, changed: impl IntoIterator<Item = EntityKey>) {
         let mut waiting = self.changed.lock();
         let room = CHANGED_MAX.saturating_sub(waiting.len());
-        waiting.extend(changed.take(room));
+        waiting.extend(changed.into_iter().take(room));
     }
 
     /// Forgets all results, because the state was replaced.
@@ -79,6 +74,87 @@ impl Auditor {
         self.changed.lock().clear();
         self.frozen.lock().clear();
         self.frozen_count.store(0, Ordering::Release);
+    }
+
+    /// Checks a state before the entity decides on it. Returns `true` if the entity may decide.
+    pub fn examine(&self, machine: &ShardMachine, key: &EntityKey, version: u64, state: &State) -> bool {
+        let Some(entity_type) = machine.registry().entity_type(&key.entity_type) else { return true };
+        let outcome = check(&**entity_type, state);
+        let fine = outcome.is_ok();
+        self.settle(machine.group().shard(), key, version, outcome);
+        fine
+    }
+
+    /// True if the entity is listed as frozen. It does not check the state again.
+    pub fn is_frozen(&self, key: &EntityKey) -> bool {
+        self.frozen_count.load(Ordering::Acquire) > 0 && self.frozen.lock().contains_key(key)
+    }
+
+    /// Number of frozen entities.
+    pub fn frozen_count(&self) -> usize {
+        self.frozen_count.load(Ordering::Acquire)
+    }
+
+    /// The frozen entities, by key.
+    pub fn frozen(&self) -> Vec<Broken> {
+        self.frozen.lock().values().cloned().collect()
+    }
+
+    /// Checks up to `limit` changed entities.
+    pub fn audit_changed(&self, machine: &ShardMachine, limit: usize) -> Result<(), Error> {
+        let changed = self.take_changed(limit);
+        changed.iter().try_for_each(|key| self.audit(machine, key))
+    }
+
+    /// Checks about `limit` stored entities, and remembers where to continue.
+    pub fn audit_stored(&self, machine: &ShardMachine, limit: usize) -> Result<(), Error> {
+        let (mut looked_at, mut bytes) = (0, 0);
+        while looked_at < limit && bytes < SWEEP_BYTES_MAX {
+            // The store may have to pass any number of deleted rows.
+            let rows = hand_off(|| self.next_stored(machine))?;
+            if rows.is_empty() {
+                break;
+            }
+            looked_at += rows.len();
+            bytes += rows.iter().map(|(_, record)| record.len()).sum::<usize>();
+            rows.iter().filter_map(|(key, _)| keys::parse_entity(key)).try_for_each(|key| self.audit(machine, &key))?;
+        }
+        Ok(())
+    }
+
+    /// The next records of the sweep, in their stored form. None at its end, after which it begins again.
+    fn next_stored(&self, machine: &ShardMachine) -> Result<Pairs, Error> {
+        let stored = machine.look(|state| state.overlay.without_changes());
+        let (first, end) = (RowKind::Entity.prefix(), RowKind::Entity.end());
+        let mut sweep = self.sweep.lock();
+        let scan = match &mut *sweep {
+            Some(scan) => scan,
+            None => sweep.insert(Scan::from(&random_key(&stored, RowKind::Entity, &mut rand::rng())?)),
+        };
+        let rows = scan.step(|start, limit| stored.scan_as_stored(start, end, limit))?;
+        if rows.is_empty() {
+            *scan = Scan::from(first);
+        }
+        Ok(rows)
+    }
+
+    fn audit(&self, machine: &ShardMachine, key: &EntityKey) -> Result<(), Error> {
+        let Some(entity_type) = machine.registry().entity_type(&key.entity_type) else { return Ok(()) };
+        let (needs_rebuild, outcome) = machine.look(|state| {
+            state.entity_reader().with_entity_without_rebuild(key, |entity| {
+                let state = entity.state.as_ref().filter(|_| entity.version > 0);
+                let checked = state.map(|state| under_lock::run(Code::Check, key, || check(&**entity_type, state)));
+                Ok((entity.needs_rebuild(), checked.map(|outcome| (entity.version, outcome))))
+            })
+        })?;
+        if needs_rebuild {
+            // Begins the rebuild, after which the entity is checked again.
+            machine.needs_rebuild(key);
+        }
+        if let Some((version, outcome)) = outcome {
+            self.settle(machine.group().shard(), key, version, outcome);
+        }
+        Ok(())
     }
 
     fn take_changed(&self, limit: usize) -> Vec<EntityKey> {
@@ -119,94 +195,6 @@ impl Auditor {
 fn check(entity_type: &dyn EntityType, state: &State) -> Result<(), String> {
     let checked = guard("check", entity_type.name(), || entity_type.check(state));
     checked.unwrap_or_else(|_| Err("its check panicked".into()))
-}
-
-impl ShardMachine {
-    fn shard(&self) -> ShardId {
-        self.group().shard()
-    }
-
-    /// Checks a state before the entity decides on it. Returns `true` if the entity may decide.
-    pub fn examine(&self, key: &EntityKey, version: u64, state: &State) -> bool {
-        let Some(entity_type) = self.registry().entity_type(&key.entity_type) else { return true };
-        let outcome = check(&**entity_type, state);
-        let fine = outcome.is_ok();
-        self.auditor().settle(self.shard(), key, version, outcome);
-        fine
-    }
-
-    /// True if the entity is listed as frozen. It does not check the state again.
-    pub fn is_frozen(&self, key: &EntityKey) -> bool {
-        let auditor = self.auditor();
-        auditor.frozen_count.load(Ordering::Acquire) > 0 && auditor.frozen.lock().contains_key(key)
-    }
-
-    /// Number of frozen entities.
-    pub fn frozen_count(&self) -> usize {
-        self.auditor().frozen_count.load(Ordering::Acquire)
-    }
-
-    /// The frozen entities, by key.
-    pub fn frozen(&self) -> Vec<Broken> {
-        self.auditor().frozen.lock().values().cloned().collect()
-    }
-
-    /// Checks up to `limit` changed entities.
-    pub fn audit_changed(&self, limit: usize) -> Result<(), Error> {
-        let changed = self.auditor().take_changed(limit);
-        changed.iter().try_for_each(|key| self.audit(key))
-    }
-
-    /// Checks about `limit` stored entities, and remembers where to continue.
-    pub fn audit_stored(&self, limit: usize) -> Result<(), Error> {
-        let (mut looked_at, mut bytes) = (0, 0);
-        while looked_at < limit && bytes < SWEEP_BYTES_MAX {
-            // The store may have to pass any number of deleted rows.
-            let rows = hand_off(|| self.next_stored())?;
-            if rows.is_empty() {
-                break;
-            }
-            looked_at += rows.len();
-            bytes += rows.iter().map(|(_, record)| record.len()).sum::<usize>();
-            rows.iter().filter_map(|(key, _)| keys::parse_entity(key)).try_for_each(|key| self.audit(&key))?;
-        }
-        Ok(())
-    }
-
-    /// The next records of the sweep, in their stored form. None at its end, after which it begins again.
-    fn next_stored(&self) -> Result<Pairs, Error> {
-        let stored = self.look(|state| state.overlay.without_changes());
-        let (first, end) = (RowKind::Entity.prefix(), RowKind::Entity.end());
-        let mut sweep = self.auditor().sweep.lock();
-        let scan = match &mut *sweep {
-            Some(scan) => scan,
-            None => sweep.insert(Scan::from(&random_key(&stored, RowKind::Entity, &mut rand::rng())?)),
-        };
-        let rows = scan.step(|start, limit| stored.scan_as_stored(start, end, limit))?;
-        if rows.is_empty() {
-            *scan = Scan::from(first);
-        }
-        Ok(rows)
-    }
-
-    fn audit(&self, key: &EntityKey) -> Result<(), Error> {
-        let Some(entity_type) = self.registry().entity_type(&key.entity_type).cloned() else { return Ok(()) };
-        let (needs_rebuild, outcome) = self.look(|state: &AppliedState| {
-            state.with_entity_without_rebuild(key, |entity| {
-                let state = entity.state.as_ref().filter(|_| entity.version > 0);
-                let checked = state.map(|state| under_lock::run(Code::Check, key, || check(&*entity_type, state)));
-                Ok((entity.needs_rebuild(), checked.map(|outcome| (entity.version, outcome))))
-            })
-        })?;
-        if needs_rebuild {
-            // Begins the rebuild, after which the entity is checked again.
-            self.needs_rebuild(key);
-        }
-        if let Some((version, outcome)) = outcome {
-            self.auditor().settle(self.shard(), key, version, outcome);
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]

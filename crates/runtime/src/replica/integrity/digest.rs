@@ -76,7 +76,8 @@ pub struct DigestScan {
 impl DigestScan {
     pub fn of(state: &mut AppliedState) -> Result<Self, Error> {
         state.settle()?;
-        let (meta, registry, lists) = (&state.meta, state.registry.clone(), state.complete_lists());
+        let (meta, registry, lists) =
+            (&state.meta, state.registry.clone(), state.entities.complete_lists(&state.lists));
         let mut shared = RowHasher::default();
         shared.add(keys::META, &encode(&(meta.next_effect, meta.next_timer, meta.proposal))?);
         shared.add(keys::RUNNING_HASH, &state.overlay.running_hash.saved().hash);
@@ -86,7 +87,7 @@ impl DigestScan {
             index,
             node: NodeId(0),
             replays: Replays::default(),
-            has_whole_entities: state.last_chunk().is_none(),
+            has_whole_entities: state.moving.last_chunk().is_none(),
             rows: state.overlay.pin(),
             scan: Scan::from(&[]),
             registry,

@@ -2,15 +2,12 @@
 //!
 //! A count is stored among the rows of its entity type. So it is written, sent, dropped and rebuilt together with them.
 
+use super::ListWriter;
 use crate::{
-    replica::{
-        applied::AppliedState,
-        rows::{keys, scan::Pairs},
-    },
+    replica::rows::{keys, scan::Pairs},
     request::Unavailable,
 };
 use quorate_entity::Row;
-use quorate_storage::Error;
 use std::sync::Arc;
 
 /// The sum of the latest changes of one count. All documents of a batch change the same one.
@@ -38,37 +35,26 @@ pub fn read_counts<E>(
     Ok(found.iter().map(|(key, count)| (of(key), parse(count))).collect())
 }
 
-impl AppliedState {
-    /// Up to `limit` results of [`read_counts`].
-    pub fn counts(
-        &mut self,
-        list: (&str, &str),
-        prefix: &str,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<(String, u64)>, Error> {
-        read_counts(list, prefix, after, |start, end| self.scan_rows(start, end, limit))
-    }
-
+impl ListWriter<'_> {
     /// Notes that a row was added (`change` is 1) or removed (-1).
     pub(super) fn count_row(&mut self, entity_type: &Arc<str>, row: &Row, change: i64) {
         if !row.is_counted() {
             return;
         }
         let key = keys::count(entity_type, row.list, &row.of);
-        match &mut self.unwritten_rows.count {
+        match &mut self.lists.unwritten.count {
             Some(count) if count.key == key => count.change += change,
             _ => {
                 self.write_count();
-                self.unwritten_rows.count =
+                self.lists.unwritten.count =
                     Some(CountChange { entity_type: entity_type.clone(), list: row.list, key, change });
             }
         }
     }
 
     /// Call this before the overlay is read or written as a whole.
-    pub(super) fn write_count(&mut self) {
-        let Some(CountChange { entity_type, list, key, change }) = self.unwritten_rows.count.take() else { return };
+    pub fn write_count(&mut self) {
+        let Some(CountChange { entity_type, list, key, change }) = self.lists.unwritten.count.take() else { return };
         match self.overlay.read(&key, parse).map(|count| count.unwrap_or(0).saturating_add_signed(change)) {
             Ok(0) => self.overlay.local().delete(key),
             Ok(count) => self.overlay.local().put(key, count.to_be_bytes()),
@@ -76,7 +62,7 @@ impl AppliedState {
                 tracing::error!(%error, %entity_type, list, "cannot read the count of a list");
                 self.rows_are_lost(&entity_type);
                 let shard = self.overlay.group().shard();
-                self.unlisted.spoil(&entity_type, Unavailable::NoQuorum { shard });
+                self.lists.unlisted.spoil(&entity_type, Unavailable::NoQuorum { shard });
             }
         }
     }

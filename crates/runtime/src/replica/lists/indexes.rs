@@ -15,13 +15,12 @@ mod tests;
 pub use steps::{IndexSet, IndexStep};
 
 use crate::replica::{
-    applied::AppliedState,
-    entry::{ChangeRef, Outcome},
+    applied::{EntityReader, EntityWriter},
     registry::{
-        State,
+        Registry, State,
         app_code::{Code, under_lock},
     },
-    rows::{RowKind, decode, keys},
+    rows::{RowKind, decode, keys, overlay::Overlay, scan::Pairs},
 };
 use bytes::Bytes;
 use quorate_entity::EntityKey;
@@ -39,8 +38,6 @@ const SCOPES: &[u8] = RowKind::IndexScope.prefix();
 const ROWS: &[u8] = RowKind::IndexRow.prefix();
 /// Number of scopes that are read at once when a replica opens.
 const LOAD_STEP: usize = 256;
-
-type Pairs = Vec<(Vec<u8>, Bytes)>;
 
 /// The scopes that have indexes, by their keys.
 #[derive(Default)]
@@ -95,7 +92,42 @@ pub struct IndexRow {
     pub id: Arc<str>,
 }
 
+impl Scope {
+    /// The common prefix of the rows of an index.
+    fn prefix(&self, index: &Index) -> Vec<u8> {
+        [ROWS, self.entity_type.as_bytes(), &[0], self.name.as_bytes(), &[0], &index.number.to_be_bytes()].concat()
+    }
+
+    fn rows(&self, registry: &Registry, index: &Index, entity: &EntityKey, state: &State) -> Vec<Vec<u8>> {
+        let Some(entity_type) = registry.entity_type(&entity.entity_type) else { return Vec::new() };
+        let keys =
+            || guard("index_keys", entity_type.name(), || entity_type.index_keys(&index.definition, &entity.id, state));
+        let keys = under_lock::run(Code::Rows, entity, keys).unwrap_or_else(|_| {
+            tracing::error!(%entity, index = %index.definition, "cannot compute the keys of an entity; it is not indexed");
+            Vec::new()
+        });
+        let prefix = self.prefix(index);
+        keys.iter().map(|key| [prefix.as_slice(), key.as_slice(), entity.id.as_bytes()].concat()).collect()
+    }
+}
+
 impl Indexes {
+    pub(in crate::replica) fn load(rows: &Overlay) -> Result<Self, Error> {
+        let mut loaded = Self::default();
+        let mut start = SCOPES.to_vec();
+        loop {
+            let found = rows.scan(&start, ROWS, LOAD_STEP)?;
+            let Some((last, _)) = found.last() else { return Ok(loaded) };
+            start = keys::after(last);
+            for (key, value) in found {
+                let scope: Scope = decode(&value)?;
+                if !scope.indexes.is_empty() {
+                    loaded.0.insert(key, scope);
+                }
+            }
+        }
+    }
+
     /// Number of scopes that have indexes.
     pub fn scopes(&self) -> usize {
         self.0.len()
@@ -114,85 +146,62 @@ impl Indexes {
         let (scope, _) = entity.id.split_once(':')?;
         self.0.get(&scope_key(&entity.entity_type, scope))
     }
-}
 
-impl Scope {
-    /// The common prefix of the rows of an index.
-    fn prefix(&self, index: &Index) -> Vec<u8> {
-        [ROWS, self.entity_type.as_bytes(), &[0], self.name.as_bytes(), &[0], &index.number.to_be_bytes()].concat()
-    }
-}
-
-impl AppliedState {
-    pub(in crate::replica) fn load_indexes(&mut self) -> Result<(), Error> {
-        let mut start = SCOPES.to_vec();
-        loop {
-            let found = self.overlay.scan(&start, ROWS, LOAD_STEP)?;
-            let Some((last, _)) = found.last() else { return Ok(()) };
-            start = keys::after(last);
-            for (key, value) in found {
-                let scope: Scope = decode(&value)?;
-                if !scope.indexes.is_empty() {
-                    self.indexes.0.insert(key, scope);
-                }
-            }
-        }
+    /// True if the entity is in a scope with indexes. Each change of it must then be between [`Self::rows_before`] and
+    /// [`Self::replace_rows`].
+    pub(in crate::replica) fn cover(&self, entity: &EntityKey) -> bool {
+        self.scope_of(entity).is_some()
     }
 
-    /// Applies a change with `apply`, and updates the entity's rows in the indexes of its scope.
-    pub(in crate::replica) fn apply_indexed(
-        &mut self,
-        change: &mut ChangeRef<'_>,
-        apply: fn(&mut Self, &mut ChangeRef<'_>) -> Result<Outcome, Error>,
-    ) -> Result<Outcome, Error> {
-        match self.indexes.scope_of(&change.key) {
-            None => apply(self, change),
-            Some(_) => self.keeping_indexes(&change.key.clone(), |state| apply(state, change)),
-        }
-    }
-
-    /// Lets `change` change an entity, and updates its rows in the indexes of its scope.
-    pub(in crate::replica) fn keeping_indexes<R>(
-        &mut self,
+    /// The rows of an entity that is about to change.
+    pub(in crate::replica) fn rows_before(
+        &self,
+        entities: &mut EntityWriter<'_>,
         entity: &EntityKey,
-        change: impl FnOnce(&mut Self) -> Result<R, Error>,
-    ) -> Result<R, Error> {
-        if self.indexes.scope_of(entity).is_none() {
-            return change(self);
-        }
+    ) -> Result<BTreeSet<Vec<u8>>, Error> {
         // Caches the entity, so that it is read only once.
-        self.entity(entity)?;
-        let before = self.rows_in_indexes(entity)?;
-        let outcome = change(self)?;
-        let after = self.rows_in_indexes(entity)?;
+        entities.entity(entity)?;
+        self.rows_of(entities.reader(), entity)
+    }
+
+    /// Updates the rows of an entity that has changed.
+    pub(in crate::replica) fn replace_rows(
+        &self,
+        entities: &mut EntityWriter<'_>,
+        entity: &EntityKey,
+        before: &BTreeSet<Vec<u8>>,
+    ) -> Result<(), Error> {
+        let after = self.rows_of(entities.reader(), entity)?;
         for row in before.difference(&after) {
-            self.overlay.local().delete(row);
+            entities.overlay.local().delete(row);
         }
-        for row in after.difference(&before) {
-            self.overlay.local().put_new(row, row_value(entity));
+        for row in after.difference(before) {
+            entities.overlay.local().put_new(row, row_value(entity));
         }
-        Ok(outcome)
+        Ok(())
     }
 
     /// The positions and the values of up to `limit` rows of an index; `None` unless it is ready.
-    pub(crate) fn scan_index(
+    pub(crate) fn scan(
         &self,
+        rows: &Overlay,
         (entity_type, scope, definition): (&str, &str, &str),
         positions: Range<&[u8]>,
         limit: usize,
     ) -> Result<Option<Pairs>, Error> {
-        let Some(scope) = self.indexes.0.get(&scope_key(entity_type, scope)) else { return Ok(None) };
+        let Some(scope) = self.0.get(&scope_key(entity_type, scope)) else { return Ok(None) };
         let is_asked = |index: &&Index| index.stage == Stage::Ready && index.definition == definition;
         let Some(index) = scope.indexes.iter().find(is_asked) else { return Ok(None) };
         let prefix = scope.prefix(index);
         let (start, end) = ([prefix.as_slice(), positions.start].concat(), [prefix.as_slice(), positions.end].concat());
-        let rows = self.overlay.scan(&start, &end, limit)?.into_iter();
+        let rows = rows.scan(&start, &end, limit)?.into_iter();
         Ok(Some(rows.map(|(row, value)| (row[prefix.len()..].to_vec(), value)).collect()))
     }
 
-    /// Like [`AppliedState::scan_index`], with the id of each row's entity.
-    pub(crate) fn index_rows(
+    /// Like [`Self::scan`], with the id of each row's entity.
+    pub(crate) fn scan_ids(
         &self,
+        rows: &Overlay,
         index: (&str, &str, &str),
         positions: Range<&[u8]>,
         limit: usize,
@@ -201,25 +210,26 @@ impl AppliedState {
             let id = entity_of(index.0, &position, &value)?.id;
             Ok(IndexRow { position, id })
         };
-        self.scan_index(index, positions, limit)?.map(|rows| rows.into_iter().map(row).collect()).transpose()
+        self.scan(rows, index, positions, limit)?.map(|rows| rows.into_iter().map(row).collect()).transpose()
     }
 
     /// Reads up to `limit` rows of an index. `visit` gets the first of them of each entity: its position, and the id, the
     /// version and the state of the entity.
-    pub(crate) fn walk_index(
+    pub(crate) fn walk(
         &self,
+        entities: EntityReader<'_>,
         index: (&str, &str, &str),
         positions: Range<&[u8]>,
         limit: usize,
         mut visit: impl FnMut(&[u8], &str, u64, &State) -> ControlFlow<()>,
     ) -> Result<IndexWalk, Error> {
-        let Some(rows) = self.scan_index(index, positions, limit)? else { return Ok(IndexWalk::NotReady) };
+        let Some(rows) = self.scan(entities.overlay, index, positions, limit)? else { return Ok(IndexWalk::NotReady) };
         let (entity_type, mut visited) = (index.0, BTreeSet::new());
         for (number, (position, value)) in (1..).zip(&rows) {
             let entity = entity_of(entity_type, position, value)?;
             let mut is_last = number == limit;
             if visited.insert(entity.id.clone()) {
-                is_last |= self.with_entity(&entity, |found| match &found.state {
+                is_last |= entities.with_entity(&entity, |found| match &found.state {
                     Some(state) => Ok(visit(position, &entity.id, found.version, state).is_break()),
                     None => Err(Error::Corrupt { place: "an index".into(), detail: format!("{entity} has no state") }),
                 })?;
@@ -231,25 +241,13 @@ impl AppliedState {
         Ok(IndexWalk::End)
     }
 
-    fn rows_in_indexes(&self, entity: &EntityKey) -> Result<BTreeSet<Vec<u8>>, Error> {
-        let Some(scope) = self.indexes.scope_of(entity) else { return Ok(BTreeSet::new()) };
-        let rows = self.with_state(entity, |state| {
+    fn rows_of(&self, entities: EntityReader<'_>, entity: &EntityKey) -> Result<BTreeSet<Vec<u8>>, Error> {
+        let Some(scope) = self.scope_of(entity) else { return Ok(BTreeSet::new()) };
+        let rows = entities.with_state(entity, |state| {
             let kept = scope.indexes.iter().filter(|index| !matches!(index.stage, Stage::Dropping(_)));
-            kept.flat_map(|index| self.rows_in_index(scope, index, entity, state)).collect::<BTreeSet<_>>()
+            kept.flat_map(|index| scope.rows(entities.registry, index, entity, state)).collect::<BTreeSet<_>>()
         })?;
         Ok(rows.map(|(_, rows)| rows).unwrap_or_default())
-    }
-
-    fn rows_in_index(&self, scope: &Scope, index: &Index, entity: &EntityKey, state: &State) -> Vec<Vec<u8>> {
-        let Some(entity_type) = self.registry.entity_type(&entity.entity_type) else { return Vec::new() };
-        let keys =
-            || guard("index_keys", entity_type.name(), || entity_type.index_keys(&index.definition, &entity.id, state));
-        let keys = under_lock::run(Code::Rows, entity, keys).unwrap_or_else(|_| {
-            tracing::error!(%entity, index = %index.definition, "cannot compute the keys of an entity; it is not indexed");
-            Vec::new()
-        });
-        let prefix = scope.prefix(index);
-        keys.iter().map(|key| [prefix.as_slice(), key.as_slice(), entity.id.as_bytes()].concat()).collect()
     }
 }
 

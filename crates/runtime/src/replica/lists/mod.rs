@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! apply: rows before ─▶ evolve, any number of times ─▶ rows after ─▶ the difference    (rows)
-//! ask:   router ─▶ host ─▶ a few rows at a time, with the states behind them           (here)
+//! ask:   router ─▶ host ─▶ a few rows at a time, with the states behind them           (read)
 //! ```
 //!
 //! An answer has a bounded number of entries, bytes and examined rows, and contains the position to continue from. A
@@ -11,10 +11,10 @@
 
 mod counts;
 mod indexes;
+mod read;
 mod rebuild;
 mod rows;
 mod unlisted;
-mod unlocked;
 
 use crate::request::{Consistency, StoredState, Unavailable};
 use quorate_entity::{GroupId, NodeId, Place};
@@ -22,11 +22,14 @@ use serde::{Deserialize, Serialize};
 
 pub use counts::read_counts;
 pub use indexes::{IndexRow, IndexSet, IndexStep, IndexWalk, Indexes};
-pub use rows::{UnwrittenRows, Versions, of};
+pub use read::read;
+pub use rebuild::open;
+pub use rows::{ListWriter, Lists, Versions, of, write_rows};
 pub use unlisted::Unlisted;
 
 /// Maximum number of entries in one answer.
 pub const ENTRIES_MAX: u32 = 101;
+
 /// A request to one shard for a part of a list.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ListRequest {

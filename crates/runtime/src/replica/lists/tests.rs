@@ -69,7 +69,7 @@ fn paint(state: &mut AppliedState, id: &str, event: Paint) {
 
 fn paint_with(state: &mut AppliedState, id: &str, event: Paint, effects: Vec<Effect>) {
     let key = EntityKey::new("balloon", id).expect("a valid id");
-    let base_version = state.entity(&key).expect("readable").version;
+    let base_version = state.entity_writer().entity(&key).expect("readable").version;
     let events = vec![encode_event::<Balloon<1>>(&event).expect("encodes")];
     let change = Change {
         key,
@@ -134,7 +134,7 @@ fn rows_that_do_not_change_are_not_written_again() {
     paint(&mut state, "a", (2, 7));
     checkpoint(&mut state);
     paint(&mut state, "a", (2, 7));
-    state.update_rows();
+    state.entity_writer().update_rows();
     let written = state.overlay.begin_checkpoint();
     let written: Vec<_> = written.pairs().collect();
     assert!(!written.iter().any(|(key, _)| key[6] == b'l'), "{written:?}");
@@ -179,7 +179,7 @@ fn lists_that_an_older_build_wrote_are_written_anew() {
     let mut back = open(&disk, registry::<1>());
     assert_eq!(walk(&mut back, query(&[("colour", "7")], 100), 100).len(), 600, "and back");
     checkpoint(&mut back);
-    assert_eq!(open(&disk, registry::<1>()).lists, Versions::from([("balloon".to_owned(), 1)]));
+    assert_eq!(open(&disk, registry::<1>()).lists.versions, Versions::from([("balloon".to_owned(), 1)]));
 }
 
 #[test]
@@ -238,9 +238,9 @@ fn lists_of_a_type_that_was_not_known_for_a_while_are_written_anew() {
 fn an_entity_that_cannot_be_folded_leaves_lists_that_are_written_anew() {
     let mut state = open(&disk(), registry::<1>());
     paint(&mut state, "a", (1, 7));
-    assert!(state.lists.contains_key("balloon"));
+    assert!(state.lists.versions.contains_key("balloon"));
     paint(&mut state, "a", (1, BURSTS));
-    assert!(!state.lists.contains_key("balloon") && state.lists_changed);
+    assert!(!state.lists.versions.contains_key("balloon") && state.lists.has_changed);
 }
 
 #[derive(Debug, Clone)]
@@ -329,14 +329,17 @@ proptest! {
 fn what_is_stored_for_a_list_is_an_empty_value_under_its_place() {
     let mut state = open(&disk(), registry::<1>());
     paint(&mut state, "a", (1, 7));
-    state.update_rows();
+    state.entity_writer().update_rows();
     let key = keys::place(&keys::list("balloon", "colour", "7"), 1, "a");
     assert_eq!(state.overlay.get(&key).expect("readable").expect("there").len(), 0);
     assert_eq!(key, b"l\x07balloon\x06colour\x00\x017\0\0\0\0\0\0\0\x01a");
 }
 
 fn counts(state: &mut AppliedState, prefix: &str, after: Option<&str>) -> Vec<(String, u64)> {
-    state.counts(("balloon", "#colour"), prefix, after, 100).expect("readable")
+    super::read_counts(("balloon", "#colour"), prefix, after, |start, end| {
+        state.entity_writer().scan_rows(start, end, 100)
+    })
+    .expect("readable")
 }
 
 #[test]
@@ -362,7 +365,7 @@ proptest! {
             paint_with(&mut state, &id.to_string(), (age, colour), is_erased.then(Effect::erase).into_iter().collect());
             colours.insert(id, (!is_erased).then_some(colour));
             match then {
-                1 => state.update_rows(),
+                1 => state.entity_writer().update_rows(),
                 2 => {
                     checkpoint(&mut state);
                     state = open(&storage, registry::<3>());

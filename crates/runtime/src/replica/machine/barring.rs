@@ -21,7 +21,7 @@ use crate::{
             overlay::{Overlay, read_generation},
         },
     },
-    replication::{Applied, CommittedEntry, EntryKind, Machine as _, log_store::purged_position},
+    replication::{Applied, Machine as _, log_store::purged_position},
 };
 use quorate_entity::GroupId;
 use quorate_storage::{Error, Storage, Write};
@@ -142,14 +142,6 @@ impl ShardMachine {
                 let _ = wanted.send(scan);
             }
         }
-    }
-}
-
-/// Takes the position and the voters of an entry, without applying it.
-pub(super) fn skip_entry(state: &mut AppliedState, entry: CommittedEntry) {
-    state.meta.progress.position = Some(entry.position);
-    if let EntryKind::Membership(membership) = entry.kind {
-        state.meta.progress.membership = membership;
     }
 }
 

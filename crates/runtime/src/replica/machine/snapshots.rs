@@ -128,7 +128,7 @@ impl ShardMachine {
     pub(super) async fn install_received(self, received: Box<dyn SnapshotSink>, applied: Applied) -> Result<(), Error> {
         let mut staging = self.0.writing.lock().await;
         let (fresh, stored) = self.switch_to(received, &applied, &mut staging).await?;
-        self.0.stopped_count.store(fresh.stopped.len(), Ordering::Release);
+        self.0.stopped_count.store(fresh.stopped.count(), Ordering::Release);
         self.0.hold.set(fresh.hold.stage());
         self.note_access(fresh.moving.access());
         {

@@ -245,7 +245,7 @@ async fn write_outlasts_a_gap_in_the_lease_but_not_a_lost_quorum() {
     let [node, others @ ..] = start(&Network::new(), &Options { election_max: lease, ..Options::default() }).await;
     let leader = node.group();
     wait_until("the leader has a lease", || leader.lag().applied_index > 0).await;
-    others.iter().for_each(|other| *other.group().awaits_turn.lock() = true);
+    others.iter().for_each(|other| *other.group().elections.awaits_turn.lock() = true);
     let be_deaf = |is_deaf| others.iter().for_each(|other| other.is_deaf.store(is_deaf, SeqCst));
     let index = write(&leader).await;
 
@@ -339,9 +339,9 @@ async fn one_follower_that_takes_its_leader_for_crashed_gets_no_vote() {
 async fn lease_that_reads_rely_on_is_never_ended_early() {
     let [leader, follower, _] = start(&Network::new(), &Options { leader_leases: true, ..Options::default() }).await;
     let group = follower.group();
-    wait_until("it has a lease", || group.refusal_to_vote().is_some()).await;
+    wait_until("it has a lease", || group.elections.refusal_to_vote().is_some()).await;
     group.end_lease(leader.me).await;
-    assert!(!group.may_end_lease() && group.refusal_to_vote().is_some());
+    assert!(!group.may_end_lease() && group.elections.refusal_to_vote().is_some());
 }
 
 #[tokio::test]
@@ -388,7 +388,7 @@ async fn replicas_whose_pre_votes_cross_do_not_split_the_vote() {
     let network = Network::new();
     let [old, others @ ..] = start_resting(&network).await;
     let term = old.group().leadership().borrow().term;
-    others.iter().for_each(|other| *other.group().awaits_turn.lock() = true);
+    others.iter().for_each(|other| *other.group().elections.awaits_turn.lock() = true);
     network.crash(&old.me.to_string());
     set_round_trip(&network, Duration::from_millis(300));
     wait_until("the leases end", || !others.iter().any(|other| other.group().may_end_lease())).await;

@@ -2,10 +2,10 @@ use super::*;
 use crate::{
     replica::{
         Registry,
-        applied::QueuedTask,
-        entry::{Change, Item, Outcome},
+        applied::{AppliedState, Delivery, QueuedTask},
+        entry::{Change, Item, KeyedAnswer, Outcome},
     },
-    request::Cause,
+    request::{CausalChain, Cause},
 };
 use quorate_entity::{Effect, GroupId, TimedTask, Versioned};
 use quorate_storage::MemoryStorage;
@@ -66,7 +66,7 @@ fn what_is_given_up_moves_from_the_outbox_to_the_dead_letters() {
     apply(&mut state, Item::TaskFailed { number, attempts: 1, retry_at_ms: 9, error: "no".into() });
     give_up(&mut state, number, 10);
     assert!(state.outbox.is_empty());
-    let letter = state.letter(number).expect("readable").expect("there");
+    let letter = state.letters.read(&state.overlay, number).expect("readable").expect("there");
     assert_eq!((letter.error.as_str(), letter.at_ms, &letter.outgoing.from), ("no", 10, &entity()));
     assert!(matches!(letter.outgoing.delivery, Delivery::Task(QueuedTask { attempts: 1, .. })));
     give_up(&mut state, number, 11);
@@ -82,7 +82,7 @@ fn a_task_whose_end_is_told_to_its_entity_leaves_a_letter_in_the_same_entry() {
     let chain = CausalChain::default();
     let told = Change { key: entity(), base_version: 0, at_ms: 8, events, effects, cause, chain, answer: None };
     apply(&mut state, Item::Change(told));
-    assert_eq!((state.outbox.len(), state.letter(number).unwrap().expect("there").at_ms), (0, 8));
+    assert_eq!((state.outbox.len(), state.letters.read(&state.overlay, number).unwrap().expect("there").at_ms), (0, 8));
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn a_retried_task_begins_anew_under_a_new_number_and_its_first_ones_key() {
     apply(&mut state, Item::TaskFailed { number: first, attempts: 3, retry_at_ms: 90, error: "no".into() });
     give_up(&mut state, first, 105);
     retry(&mut state, first, 1000);
-    assert!(state.letters.is_empty() && state.letter(first).unwrap().is_none());
+    assert!(state.letters.is_empty() && state.letters.read(&state.overlay, first).unwrap().is_none());
     let second = state.meta.next_effect;
     assert!(second > first);
     let task = queued(&state, second);
@@ -150,7 +150,10 @@ fn the_oldest_letter_goes_when_there_are_too_many() {
         give_up(&mut state, number, 2);
     }
     assert_eq!((state.letters.len(), state.letters.first()), (LETTERS_MAX, Some(&2)));
-    assert!(state.letter(1).unwrap().is_none() && state.letter(2).unwrap().is_some());
+    assert!(
+        state.letters.read(&state.overlay, 1).unwrap().is_none()
+            && state.letters.read(&state.overlay, 2).unwrap().is_some()
+    );
 }
 
 #[test]
@@ -161,7 +164,7 @@ fn letters_push_out_only_those_of_their_own_pool_also_after_a_restart() {
     let task_fails = |state: &mut AppliedState| {
         ask_for(state, Effect::TaskLetter { task: task(), attempts: 1, error: "no".into() }, 1)
     };
-    let has = |state: &AppliedState, number| state.letter(number).expect("readable").is_some();
+    let has = |state: &AppliedState, number| state.letters.read(&state.overlay, number).expect("readable").is_some();
     let job = job_fails(&mut state);
     let tasks: Vec<u64> = (0..LETTERS_MAX).map(|_| task_fails(&mut state)).collect();
     state.settle().expect("written");
@@ -182,7 +185,7 @@ fn letter_of_the_common_pool_has_the_bytes_of_format_6() {
     let mut state = state();
     let number = ask_for(&mut state, Effect::job("mail", "t", vec![1]), 1);
     give_up(&mut state, number, 2);
-    let letter = state.letter(number).expect("readable").expect("there");
+    let letter = state.letters.read(&state.overlay, number).expect("readable").expect("there");
     let old = encode(&(&letter.outgoing, &letter.error, letter.at_ms)).expect("encodes");
     assert_eq!(encode(&letter).expect("encodes"), old);
 }
@@ -195,7 +198,7 @@ fn letters_come_in_pages() {
         give_up(&mut state, number, 2);
     }
     let numbers = |after, limit| {
-        let page = state.letters_after(after, limit).expect("readable");
+        let page = state.letters.after(&state.overlay, after, limit).expect("readable");
         page.into_iter().map(|(number, _)| number).collect::<Vec<_>>()
     };
     assert_eq!((numbers(0, 2), numbers(2, 2), numbers(4, 2)), (vec![1, 2], vec![3, 4], vec![5]));

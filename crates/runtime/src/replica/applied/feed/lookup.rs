@@ -2,9 +2,9 @@
 
 use super::{Deleted, Pointer};
 use crate::replica::{
-    applied::{AppliedState, Entity, EventRecord},
+    applied::{Entity, EntityReader, EventRecord},
     registry::State,
-    rows::{decode, keys, wrong_row},
+    rows::{decode, keys, overlay::Overlay, wrong_row},
 };
 use quorate_entity::{EntityKey, Versioned};
 use quorate_net::__private::supervision::guard;
@@ -27,17 +27,18 @@ pub enum Current {
     NeedsRebuild,
 }
 
-impl AppliedState {
-    pub fn current(&self, key: &EntityKey) -> Result<Current, Error> {
+impl Current {
+    pub fn of(entities: EntityReader<'_>, key: &EntityKey) -> Result<Current, Error> {
         let is_folded = |entity: &Entity| {
             entity.needs_rebuild() && entity.version.saturating_sub(entity.forgotten) <= FOLDED_EVENTS_MAX
         };
-        let ready =
-            self.with_entity_without_rebuild(key, |entity| Ok((!is_folded(entity)).then(|| self.copy(key, entity))))?;
+        let ready = entities.with_entity_without_rebuild(key, |entity| {
+            Ok((!is_folded(entity)).then(|| Self::copy(entities, key, entity)))
+        })?;
         if let Some(current) = ready {
             return Ok(current);
         }
-        Ok(match self.with_entity(key, |entity| Ok(self.copy(key, entity)))? {
+        Ok(match entities.with_entity(key, |entity| Ok(Self::copy(entities, key, entity)))? {
             // Only a rebuild in the cache records the reason.
             Current::Found { state: None, .. } => Current::NeedsRebuild,
             current => current,
@@ -46,9 +47,9 @@ impl AppliedState {
 
     /// Up to `limit` entities of a type that follow `after`, in the order of their keys. An entity comes with its state
     /// if its row has the latest one. The result lacks entities that were created after the last
-    /// [`AppliedState::settle`].
-    pub fn entities_after(
-        &self,
+    /// `AppliedState::settle`.
+    pub fn after(
+        entities: EntityReader<'_>,
         entity_type: &str,
         after: Option<&EntityKey>,
         limit: usize,
@@ -56,34 +57,18 @@ impl AppliedState {
         let (first, end) = keys::entities_of(entity_type);
         let start = after.map_or(first, |after| [keys::entity(after).as_slice(), &[0]].concat());
         let mut found = Vec::new();
-        for (key, record) in self.overlay.scan(&start, &end, limit)? {
+        for (key, record) in entities.overlay.scan(&start, &end, limit)? {
             let damaged = || wrong_row("a key is cut");
             let key = keys::parse_entity(&key).ok_or_else(damaged)?;
-            let current = if self.entities.contains_key(&key) { None } else { self.stored(&key, &record)? };
+            let current =
+                if entities.cache.get(&key).is_some() { None } else { Self::stored(entities, &key, &record)? };
             found.push((key, current));
         }
         Ok(found)
     }
 
-    /// The events of a change that the entity still has, with their numbers.
-    pub fn events_of(&self, change: &Pointer) -> Result<Vec<(u64, Versioned)>, Error> {
-        let mut events = Vec::new();
-        if change.deleted == Deleted::Entity {
-            return Ok(events);
-        }
-        for sequence in change.version + 1 - change.events..=change.version {
-            let Some(record) = self.overlay.get(&keys::history(&change.key, sequence))? else { continue };
-            let record: EventRecord = decode(&record)?;
-            // An entity that was erased and created again uses the same numbers for other events.
-            if record.at_ms == change.at_ms {
-                events.push((sequence, record.event));
-            }
-        }
-        Ok(events)
-    }
-
-    fn copy(&self, key: &EntityKey, entity: &Entity) -> Current {
-        match self.registry.entity_type(&key.entity_type) {
+    fn copy(entities: EntityReader<'_>, key: &EntityKey, entity: &Entity) -> Current {
+        match entities.registry.entity_type(&key.entity_type) {
             _ if entity.version == 0 => Current::Absent,
             _ if entity.needs_rebuild() => Current::NeedsRebuild,
             Some(entity_type) if !entity.has_unknown_event => Current::Found {
@@ -99,10 +84,29 @@ impl AppliedState {
     }
 
     /// `None` if the record has no state that this build reads.
-    fn stored(&self, key: &EntityKey, record: &[u8]) -> Result<Option<Current>, Error> {
+    fn stored(entities: EntityReader<'_>, key: &EntityKey, record: &[u8]) -> Result<Option<Current>, Error> {
         let (version, _forgotten, at_ms, state): (u64, u64, u64, Option<Versioned>) = decode(record)?;
-        let known = self.registry.entity_type(&key.entity_type).zip(state);
+        let known = entities.registry.entity_type(&key.entity_type).zip(state);
         let state = known.and_then(|(entity_type, state)| entity_type.load(&state).ok().flatten());
         Ok(state.map(|state| Current::Found { version, at_ms, state: Some(state) }))
+    }
+}
+
+impl Pointer {
+    /// The events of the change that the entity still has, with their numbers.
+    pub fn stored_events(&self, rows: &Overlay) -> Result<Vec<(u64, Versioned)>, Error> {
+        let mut events = Vec::new();
+        if self.deleted == Deleted::Entity {
+            return Ok(events);
+        }
+        for sequence in self.version + 1 - self.events..=self.version {
+            let Some(record) = rows.get(&keys::history(&self.key, sequence))? else { continue };
+            let record: EventRecord = decode(&record)?;
+            // An entity that was erased and created again uses the same numbers for other events.
+            if record.at_ms == self.at_ms {
+                events.push((sequence, record.event));
+            }
+        }
+        Ok(events)
     }
 }

@@ -3,12 +3,11 @@
 //! A child gets its entities' part of each row, under the same index, and continues its parent's indexes. So a position in
 //! the parent names the same place in each child.
 
-use super::{FeedRecord, FeedRow, FeedStep, Pointer, Settings};
+use super::{AppliedFeed, FeedRecord, FeedRow, FeedStep, Pointer, Settings};
 use crate::{
     catalog::Move,
     replica::{
-        applied::AppliedState,
-        rows::{encode, keys},
+        rows::{encode, keys, overlay::Overlay},
         transfer::moving::Row,
     },
 };
@@ -36,25 +35,33 @@ impl FeedRow {
     }
 }
 
-impl AppliedState {
+impl AppliedFeed {
     /// The index of the first row that the children may lack; `None` if this parent does not send its rows.
-    pub fn feed_sent_below(&self) -> Result<Option<u64>, Error> {
-        let stored: Option<u64> = self.overlay.value(keys::FEED_SENT)?;
-        Ok(stored.map(|index| index.max(self.feed.record.first)))
+    pub fn sent_below(&self, rows: &Overlay) -> Result<Option<u64>, Error> {
+        let stored: Option<u64> = rows.value(keys::FEED_SENT)?;
+        Ok(stored.map(|index| index.max(self.record.first)))
     }
 
     /// `None` if the children do not have the rows.
-    pub(in crate::replica) fn ancestry_of_children(&self, of: Move) -> Result<Option<Ancestry>, Error> {
-        let mut earlier = self.feed.ancestry.earlier.clone();
-        earlier.push((self.feed.record.epoch, of.from.shards));
-        let ancestry = Ancestry { base: self.next_feed_index(), shards: of.to.shards, earlier };
-        Ok(self.feed_sent_below()?.map(|_| ancestry))
+    pub(in crate::replica) fn ancestry_of_children(
+        &self,
+        rows: &Overlay,
+        next_entry: u64,
+        of: Move,
+    ) -> Result<Option<Ancestry>, Error> {
+        let mut earlier = self.ancestry.earlier.clone();
+        earlier.push((self.record.epoch, of.from.shards));
+        let ancestry = Ancestry { base: self.index_of(next_entry), shards: of.to.shards, earlier };
+        Ok(self.sent_below(rows)?.map(|_| ancestry))
     }
 
     /// Gives a new shard the feed of its parent, or only its settings. It begins another epoch, because a consumer with a
     /// cursor of the parent must learn of the other children.
-    pub(in crate::replica) fn inherit_feed(
+    pub(in crate::replica) fn inherit(
         &mut self,
+        rows: &mut Overlay,
+        entry: u64,
+        next_entry: u64,
         parent: FeedRecord,
         ancestry: Option<Ancestry>,
     ) -> Result<(), Error> {
@@ -62,12 +69,12 @@ impl AppliedState {
         let Some(ancestry) = ancestry else {
             let FeedRecord { revision, retention_ms, types, .. } = parent;
             let settings = Settings { revision, types: types.into_keys().collect(), retention_ms };
-            return self.step_feed(FeedStep::Set { settings, epoch });
+            return self.step(rows, entry, FeedStep::Set { settings, epoch });
         };
         // The parent may have deleted rows after it had sent them.
         let record = FeedRecord { epoch, deleted_below: 0, ..parent };
-        self.overlay.replicated().put(keys::FEED, encode(&record)?);
-        self.overlay.replicated().put(keys::FEED_ANCESTRY, encode(&ancestry)?);
-        self.load_feed()
+        rows.replicated().put(keys::FEED, encode(&record)?);
+        rows.replicated().put(keys::FEED_ANCESTRY, encode(&ancestry)?);
+        self.load(rows, next_entry)
     }
 }

@@ -2,7 +2,7 @@ use super::*;
 use crate::{
     replica::{
         LogPlace, Registry,
-        applied::tests::checkpoint,
+        applied::{AppliedState, tests::checkpoint},
         entry::{Change, Item},
     },
     request::{CausalChain, Cause},
@@ -50,7 +50,7 @@ fn change(entity_type: &str, base_version: u64, at_ms: u64, events: usize, effec
 }
 
 fn pointers(state: &AppliedState) -> Vec<Pointer> {
-    let rows = state.oldest_feed_rows(100).expect("readable");
+    let rows = state.feed.oldest_rows(&state.overlay, 100).expect("readable");
     rows.iter().flat_map(|row| row.changes().expect("readable")).map(|(_, pointer)| pointer).collect()
 }
 
@@ -85,7 +85,8 @@ fn events_of_an_erased_entity_are_not_taken_from_its_successor() {
     let mut state = empty();
     commit(&mut state, vec![set(1, &["cart"]), change("cart", 0, 10, 1, vec![])]);
     commit(&mut state, vec![change("cart", 1, 11, 0, vec![Effect::Erase]), change("cart", 0, 12, 1, vec![])]);
-    let counts: Vec<_> = pointers(&state).iter().map(|it| state.events_of(it).expect("readable").len()).collect();
+    let counts: Vec<_> =
+        pointers(&state).iter().map(|it| it.stored_events(&state.overlay).expect("readable").len()).collect();
     assert_eq!(counts, [0, 0, 1]);
 }
 

@@ -2,9 +2,8 @@
 
 use super::{Index, Indexes, Scope, Stage, row_value, scope_key};
 use crate::replica::{
-    applied::AppliedState,
-    entry::Outcome,
-    rows::{decode, encode, keys},
+    applied::EntityWriter,
+    rows::{decode, encode, keys, overlay::Overlay},
 };
 use quorate_entity::EntityKey;
 use quorate_storage::Error;
@@ -47,6 +46,40 @@ impl Indexes {
             .map(|scope| IndexStep::Continue { entity_type: scope.entity_type.clone(), scope: scope.name.clone() })
             .collect()
     }
+
+    /// The version of the last [`IndexSet`] of a scope; 0 if there was none.
+    pub(crate) fn version(&self, rows: &Overlay, entity_type: &str, scope: &str) -> Result<u64, Error> {
+        Ok(Scope::load(rows, entity_type, scope)?.version)
+    }
+
+    pub(in crate::replica) fn step(&mut self, entities: &mut EntityWriter<'_>, step: IndexStep) -> Result<(), Error> {
+        let mut scope = match step {
+            IndexStep::Set { entity_type, set } => {
+                entities.overlay.track(&scope_key(&entity_type, &set.scope));
+                let mut scope = Scope::load(entities.overlay, &entity_type, &set.scope)?;
+                scope.set(set);
+                scope
+            }
+            IndexStep::Continue { entity_type, scope } => Scope::load(entities.overlay, &entity_type, &scope)?,
+        };
+        scope.advance(entities)?;
+        let key = scope_key(&scope.entity_type, &scope.name);
+        entities.overlay.local().put(key.clone(), encode(&scope)?);
+        if scope.indexes.is_empty() {
+            self.0.remove(&key);
+        } else {
+            self.0.insert(key, scope);
+        }
+        Ok(())
+    }
+
+    /// Declares the indexes that another shard has in this row of a scope.
+    pub(in crate::replica) fn copy_scope(&mut self, entities: &mut EntityWriter<'_>, row: &[u8]) -> Result<(), Error> {
+        let Scope { entity_type, name, list, version, indexes } = decode(row)?;
+        let kept = indexes.into_iter().filter(|index| !matches!(index.stage, Stage::Dropping(_)));
+        let set = IndexSet { scope: name, list, version, definitions: kept.map(|index| index.definition).collect() };
+        self.step(entities, IndexStep::Set { entity_type, set })
+    }
 }
 
 impl Scope {
@@ -69,65 +102,29 @@ impl Scope {
             }
         }
     }
-}
 
-impl AppliedState {
-    /// The version of the last [`IndexSet`] of a scope; 0 if there was none.
-    pub(crate) fn index_version(&self, entity_type: &str, scope: &str) -> Result<u64, Error> {
-        Ok(self.stored_scope(entity_type, scope)?.version)
-    }
-
-    pub(in crate::replica) fn step_indexes(&mut self, step: IndexStep) -> Result<Outcome, Error> {
-        let mut scope = match step {
-            IndexStep::Set { entity_type, set } => {
-                self.overlay.track(&scope_key(&entity_type, &set.scope));
-                let mut scope = self.stored_scope(&entity_type, &set.scope)?;
-                scope.set(set);
-                scope
-            }
-            IndexStep::Continue { entity_type, scope } => self.stored_scope(&entity_type, &scope)?,
-        };
-        self.continue_scope(&mut scope)?;
-        let key = scope_key(&scope.entity_type, &scope.name);
-        self.overlay.local().put(key.clone(), encode(&scope)?);
-        if scope.indexes.is_empty() {
-            self.indexes.0.remove(&key);
-        } else {
-            self.indexes.0.insert(key, scope);
-        }
-        Ok(Outcome::Done)
-    }
-
-    /// Declares the indexes that another shard has in this row of a scope.
-    pub(in crate::replica) fn copy_scope(&mut self, row: &[u8]) -> Result<(), Error> {
-        let Scope { entity_type, name, list, version, indexes } = decode(row)?;
-        let kept = indexes.into_iter().filter(|index| !matches!(index.stage, Stage::Dropping(_)));
-        let set = IndexSet { scope: name, list, version, definitions: kept.map(|index| index.definition).collect() };
-        self.step_indexes(IndexStep::Set { entity_type, set }).map(drop)
-    }
-
-    fn stored_scope(&self, entity_type: &str, name: &str) -> Result<Scope, Error> {
-        match self.overlay.get(&scope_key(entity_type, name))? {
+    fn load(rows: &Overlay, entity_type: &str, name: &str) -> Result<Scope, Error> {
+        match rows.get(&scope_key(entity_type, name))? {
             Some(stored) => decode(&stored),
             None => Ok(Scope { entity_type: entity_type.to_owned(), name: name.to_owned(), ..Scope::default() }),
         }
     }
 
     /// Works on one index after the other, until one remains unfinished.
-    fn continue_scope(&mut self, scope: &mut Scope) -> Result<(), Error> {
+    fn advance(&mut self, entities: &mut EntityWriter<'_>) -> Result<(), Error> {
         let mut bytes = 0;
-        while let Some(at) = scope.indexes.iter().position(|index| index.stage != Stage::Ready) {
-            let index = &scope.indexes[at];
+        while let Some(at) = self.indexes.iter().position(|index| index.stage != Stage::Ready) {
+            let index = &self.indexes[at];
             let next = match &index.stage {
-                Stage::Building(from) => Some(self.add_index_rows(scope, index, from, &mut bytes)?),
-                Stage::Dropping(from) => self.delete_index_rows(&scope.prefix(index), from)?.map(Stage::Dropping),
+                Stage::Building(from) => Some(self.add_rows(entities, index, from, &mut bytes)?),
+                Stage::Dropping(from) => delete_rows(entities.overlay, &self.prefix(index), from)?.map(Stage::Dropping),
                 Stage::Ready => break,
             };
             match next {
-                None => _ = scope.indexes.remove(at),
-                Some(Stage::Ready) => scope.indexes[at].stage = Stage::Ready,
+                None => _ = self.indexes.remove(at),
+                Some(Stage::Ready) => self.indexes[at].stage = Stage::Ready,
                 Some(unfinished) => {
-                    scope.indexes[at].stage = unfinished;
+                    self.indexes[at].stage = unfinished;
                     break;
                 }
             }
@@ -137,39 +134,45 @@ impl AppliedState {
 
     /// Adds the rows of the next entities, and their size to `bytes`. An entity that has changed since the index was
     /// declared has some of them already.
-    fn add_index_rows(&mut self, scope: &Scope, index: &Index, from: &[u8], bytes: &mut usize) -> Result<Stage, Error> {
-        let list = keys::list(&scope.entity_type, &scope.list, &scope.name);
+    fn add_rows(
+        &self,
+        entities: &mut EntityWriter<'_>,
+        index: &Index,
+        from: &[u8],
+        bytes: &mut usize,
+    ) -> Result<Stage, Error> {
+        let list = keys::list(&self.entity_type, &self.list, &self.name);
         // Ids are ASCII.
         let end = [keys::place(&list, u64::MAX, ""), vec![0xff]].concat();
-        let members = self.scan_rows(&[list.as_slice(), from].concat(), &end, STEP_ENTITIES + 1)?;
-        let entity_type = self.registry.entity_type(&scope.entity_type).cloned();
+        let members = entities.scan_rows(&[list.as_slice(), from].concat(), &end, STEP_ENTITIES + 1)?;
+        let entity_type = entities.registry.entity_type(&self.entity_type);
         for (number, (member, _)) in members.iter().enumerate() {
             if number == STEP_ENTITIES || *bytes >= STEP_BYTES {
                 return Ok(Stage::Building(member[list.len()..].to_vec()));
             }
             let id = keys::parse_place(&list, member).map(|(_, id)| id);
-            let Some(entity) = id.and_then(|id| EntityKey::new(&scope.entity_type, id).ok()) else { continue };
-            let found = self.with_state(&entity, |state| {
-                let saved = entity_type.as_ref().and_then(|entity_type| entity_type.save(state).ok());
-                (saved.map_or(0, |saved| saved.bytes.len()), self.rows_in_index(scope, index, &entity, state))
+            let Some(entity) = id.and_then(|id| EntityKey::new(&self.entity_type, id).ok()) else { continue };
+            let found = entities.reader().with_state(&entity, |state| {
+                let saved = entity_type.and_then(|entity_type| entity_type.save(state).ok());
+                (saved.map_or(0, |saved| saved.bytes.len()), self.rows(entities.registry, index, &entity, state))
             })?;
             let Some((_, (state_bytes, rows))) = found else { continue };
             *bytes += state_bytes + rows.iter().map(Vec::len).sum::<usize>();
             for row in rows {
-                self.overlay.local().put(row, row_value(&entity));
+                entities.overlay.local().put(row, row_value(&entity));
             }
         }
         Ok(Stage::Ready)
     }
+}
 
-    /// Deletes the next rows. Returns the position of those that are left.
-    fn delete_index_rows(&mut self, prefix: &[u8], from: &[u8]) -> Result<Option<Vec<u8>>, Error> {
-        let end = [prefix, &[0xff]].concat();
-        let rows = self.overlay.scan(&[prefix, from].concat(), &end, STEP_ROWS)?;
-        let rest = rows.last().filter(|_| rows.len() == STEP_ROWS).map(|(last, _)| keys::after(&last[prefix.len()..]));
-        for (row, _) in rows {
-            self.overlay.local().delete(row);
-        }
-        Ok(rest)
+/// Deletes the next rows. Returns the position of those that are left.
+fn delete_rows(overlay: &mut Overlay, prefix: &[u8], from: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+    let end = [prefix, &[0xff]].concat();
+    let rows = overlay.scan(&[prefix, from].concat(), &end, STEP_ROWS)?;
+    let rest = rows.last().filter(|_| rows.len() == STEP_ROWS).map(|(last, _)| keys::after(&last[prefix.len()..]));
+    for (row, _) in rows {
+        overlay.local().delete(row);
     }
+    Ok(rest)
 }

@@ -2,7 +2,7 @@ use super::*;
 use crate::{
     replica::{
         Registry,
-        applied::tests::checkpoint,
+        applied::{AppliedState, tests::checkpoint},
         entry::{Change, Item},
     },
     request::{CausalChain, Cause},
@@ -67,7 +67,7 @@ impl Bench {
         let id = format!("n:{id}");
         let key = EntityKey::new("number", id.as_str()).expect("a valid id");
         let change = Change {
-            base_version: self.state.entity(&key).expect("readable").version,
+            base_version: self.state.entity_writer().entity(&key).expect("readable").version,
             key,
             at_ms: 1,
             events: number.iter().map(|number| encode_event::<Number>(number).expect("encodes")).collect(),
@@ -118,7 +118,11 @@ fn index_is_unreadable_until_it_is_built_and_an_older_set_is_ignored() {
     let mut bench = Bench::new();
     let walk = |bench: &Bench| {
         let visit = |_: &[u8], _: &str, _: u64, _: &State| ControlFlow::Continue(());
-        bench.state.walk_index(("number", "n", "3"), [].as_slice()..[9].as_slice(), 1, visit).expect("readable")
+        bench
+            .state
+            .indexes
+            .walk(bench.state.entity_reader(), ("number", "n", "3"), [].as_slice()..[9].as_slice(), 1, visit)
+            .expect("readable")
     };
     bench.set(2, &[3]);
     for _ in 0..2 {

@@ -5,7 +5,7 @@
 mod batches;
 mod convert;
 mod cursor;
-mod emptiness;
+pub(crate) mod emptiness;
 mod pinned;
 mod reshard;
 mod restore;
@@ -23,10 +23,11 @@ pub use crate::stored::rows;
 pub(crate) use batches::{BATCH_BYTES_MAX, BATCHES_IN_FLIGHT, Batches};
 #[doc(hidden)]
 pub use convert::{Convert, Unpacked};
+pub(crate) use emptiness::Ignored;
 pub use pinned::Pinned;
 pub use reshard::{NewChunk, Reshard};
-pub(crate) use restore::Restored;
 pub use restore::{Declined, Restore, RestoreAnswer, Restores};
+pub(crate) use restore::{RestoreWriter, Restored};
 pub use types::{
     BackupId, CHUNK_BYTES, CHUNK_PAIRS, Origin, Pairs, Part, ShardHead, Sum, TypeVersions, decode_chunk, encode_chunk,
 };

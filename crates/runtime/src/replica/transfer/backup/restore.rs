@@ -9,15 +9,15 @@
 
 use super::{
     cursor::Cursor,
-    emptiness::{Ignored, is_feed_setting},
+    emptiness::{Ignored, has_feed_settings, is_feed_setting, leases_and_cursors},
     types::{BackupId, Origin, ShardHead, Sum, copied_kinds},
     validation,
 };
 use crate::replica::{
-    applied::AppliedState,
+    applied::{EntityWriter, Meta, feed::AppliedFeed},
     entry::{Outcome, Proposal},
     lists,
-    rows::{RowKind, encode, keys},
+    rows::{RowKind, encode, keys, overlay::Overlay},
 };
 use bytes::Bytes;
 use quorate_entity::{ClusterId, EntityKey, ShardId, codec::Tail};
@@ -150,6 +150,13 @@ impl Restored {
 }
 
 impl Restores {
+    pub(crate) fn load(rows: &Overlay) -> Result<Self, Error> {
+        let now = rows.value(keys::RESTORING)?;
+        let past = rows.value(keys::ORIGINS)?;
+        let version_floor = rows.value(keys::VERSION_FLOOR)?.unwrap_or_default();
+        Ok(Self { now, past, version_floor })
+    }
+
     /// True if a restore has begun and the shard does not serve yet.
     pub fn under_way(&self) -> bool {
         self.now.is_some()
@@ -186,49 +193,61 @@ impl Restores {
         let origin = self.origins().iter().find(|origin| effect <= origin.effects)?;
         Some((origin.cluster, origin.shard, effect.saturating_sub(origin.offset)))
     }
+
+    /// Checks a chunk before it is proposed, and returns the reason against it. All replicas apply the log, so it must
+    /// not contain a chunk that none can read.
+    pub(crate) fn refusal(&self, backup: BackupId, chunk: &[u8]) -> Option<Outcome> {
+        match (&self.now, &self.past) {
+            (Some(now), _) if now.backup != backup => Some(Outcome::Declined(Declined::OtherBackup)),
+            (Some(now), _) if validation::read_chunk(&now.head, chunk).is_some() => None,
+            (Some(_), _) => Some(Outcome::Declined(Declined::Damaged)),
+            (None, Some(past)) if past.backup == backup => Some(Outcome::Duplicate),
+            (None, _) => Some(Outcome::Declined(Declined::OutOfOrder)),
+        }
+    }
+
+    /// The result that a `Begin` would have now.
+    pub(crate) fn probe(&self, backup: BackupId, is_empty: bool) -> Outcome {
+        match (&self.now, &self.past) {
+            (Some(_), _) => Outcome::Done,
+            (None, Some(past)) if past.backup == backup => Outcome::Duplicate,
+            (None, _) if is_empty => Outcome::Done,
+            (None, _) => Outcome::Declined(Declined::NotEmpty),
+        }
+    }
+
+    /// The record for the children of this shard. With it, their jobs keep the idempotency keys that they have here.
+    pub(crate) fn past_of_children(&self, cluster: ClusterId, head: ShardHead) -> Restored {
+        Restored::after(self.past.as_ref().map_or(NO_BACKUP, |past| past.backup), cluster, head)
+    }
+
+    /// Stores the record that a child gets from its parent.
+    pub(crate) fn inherit(rows: &mut Overlay, past: &Restored, version_floor: u64) -> Result<Self, Error> {
+        rows.replicated().put(keys::ORIGINS, encode(past)?);
+        rows.replicated().put(keys::VERSION_FLOOR, encode(&version_floor)?);
+        Self::load(rows)
+    }
 }
 
-impl AppliedState {
-    pub fn load_restores(&mut self) -> Result<(), Error> {
-        let now = self.overlay.value(keys::RESTORING)?;
-        let past = self.overlay.value(keys::ORIGINS)?;
-        let version_floor = self.overlay.value(keys::VERSION_FLOOR)?.unwrap_or_default();
-        self.restores = Restores { now, past, version_floor };
-        Ok(())
-    }
+/// Applies the steps of a restore. When the restore has ended, the other parts of the state must load their rows again.
+pub(crate) struct RestoreWriter<'a> {
+    pub restores: &'a mut Restores,
+    pub entities: EntityWriter<'a>,
+    pub meta: &'a mut Meta,
+    pub feed: &'a mut AppliedFeed,
+    /// The index of the log entry that is being applied.
+    pub entry_index: u64,
+}
 
-    /// True if this node was started for a restore, and the shard has neither served nor been restored.
-    pub(crate) fn awaits_restore(&self) -> bool {
-        self.registry.awaits_restore
-            && self.overlay.group().layout() == Some(0)
-            && self.meta.proposal.session == 0
-            && !self.restores.has_past()
-    }
-
-    /// True if the shard refuses requests until a restore has ended. A replica without any entry cannot know that yet.
-    pub(crate) fn is_restoring(&self) -> bool {
-        self.restores.under_way() || self.awaits_restore() && self.meta.progress.position.is_some()
-    }
-
-    pub fn restore(&mut self, backup: BackupId, step: Restore) -> Result<Outcome, Error> {
-        self.step_restore(backup, step, Ignored::Leases)
-    }
-
-    /// Like [`Restore::Begin`]. The settings of the feed and the cursors of consumers do not count as data.
-    pub(crate) fn begin_restore(
+impl RestoreWriter<'_> {
+    /// `may_begin` says whether the step is a valid `Begin`, and the shard is empty by the rule `ignored`.
+    pub fn step(
         &mut self,
         backup: BackupId,
-        cluster: ClusterId,
-        head: ShardHead,
+        step: Restore,
+        ignored: Ignored,
+        may_begin: bool,
     ) -> Result<Outcome, Error> {
-        self.step_restore(backup, Restore::Begin { cluster, head }, Ignored::LeasesAndFeed)
-    }
-
-    fn step_restore(&mut self, backup: BackupId, step: Restore, ignored: Ignored) -> Result<Outcome, Error> {
-        let may_begin = match &step {
-            Restore::Begin { head, .. } => head.is_valid() && !self.moving.is_under_way() && self.is_empty(ignored)?,
-            _ => false,
-        };
         let (now, past) = (&self.restores.now, &self.restores.past);
         let has_it = past.as_ref().is_some_and(|past| past.backup == backup);
         let declined = |why| Ok(Outcome::Declined(why));
@@ -242,9 +261,9 @@ impl AppliedState {
             (Restore::Begin { .. }, Some(_)) => Ok(Outcome::Done),
             (Restore::Begin { cluster, head }, None) if may_begin => {
                 let has_new_rule = ignored == Ignored::LeasesAndFeed;
-                let keeps_feed = Tail(has_new_rule && self.has_feed_settings()?);
+                let keeps_feed = Tail(has_new_rule && has_feed_settings(self.entities.overlay, self.feed)?);
                 self.erase_leases_and_cursors()?;
-                self.entities.clear();
+                self.entities.cache.clear();
                 // Ends the session of the present owner, which does not know the numbers that are restored. A shard that
                 // waits for a restore has none, and must go on waiting if this one is cancelled.
                 if self.meta.proposal.session > 0 || !has_new_rule {
@@ -269,7 +288,7 @@ impl AppliedState {
             }
             (Restore::OpenAbove { version_floor }, Some(now)) if now.has_ended => {
                 let now = now.clone();
-                self.overlay.replicated().put(keys::VERSION_FLOOR, encode(&version_floor)?);
+                self.entities.overlay.replicated().put(keys::VERSION_FLOOR, encode(&version_floor)?);
                 self.open_restored(now)
             }
             (Restore::Chunk { .. } | Restore::Open | Restore::OpenAbove { .. }, Some(_)) | (_, None) => {
@@ -279,7 +298,7 @@ impl AppliedState {
     }
 
     fn note(&mut self, now: Restoring) -> Result<Outcome, Error> {
-        self.overlay.replicated().put(keys::RESTORING, encode(&now)?);
+        self.entities.overlay.replicated().put(keys::RESTORING, encode(&now)?);
         self.restores.now = Some(now);
         Ok(Outcome::Done)
     }
@@ -287,140 +306,91 @@ impl AppliedState {
     fn take_chunk(&mut self, now: Restoring, chunk: &[u8]) -> Result<Outcome, Error> {
         // The leader has checked the chunk. If this replica cannot read it, a later build wrote it.
         let Some(pairs) = validation::read_chunk(&now.head, chunk) else {
-            let place = format!("restored chunk of group {}", self.overlay.group().0);
+            let place = format!("restored chunk of group {}", self.entities.overlay.group().0);
             return Err(Error::Corrupt { place, detail: "this build cannot read it".into() });
         };
         let sum = now.sum.and(chunk, pairs.len());
-        let is_kept = self.overlay.dirty_bytes() < UNWRITTEN_MAX;
+        let is_kept = self.entities.overlay.dirty_bytes() < UNWRITTEN_MAX;
         for (key, value) in pairs {
             if *now.keeps_feed && is_feed_setting(&key) {
                 continue;
             }
             let entity = keys::parse_entity(&key);
-            self.overlay.replicated().put(key, value);
+            self.entities.overlay.replicated().put(key, value);
             if let Some(entity) = entity {
                 self.fold_restored(&entity, is_kept)?;
             }
         }
         // Move the folded states to the overlay, so that they count as unwritten and are part of the next checkpoint.
-        self.settle()?;
+        self.entities.settle()?;
         self.note(Restoring { sum, ..now })
     }
 
     /// Computes an entity's state and list rows from its restored history.
     fn fold_restored(&mut self, key: &EntityKey, is_kept: bool) -> Result<(), Error> {
-        let entity_type = self.registry.entity_type(&key.entity_type).cloned();
-        self.entities.remove(key);
-        let entity = self.entity(key)?;
+        self.entities.cache.remove(key);
+        let entity = self.entities.entity(key)?;
         if is_kept {
             entity.touch();
         }
-        let has_unknown_event = entity.has_unknown_event;
-        let rows = match (&entity_type, &entity.state) {
-            (Some(entity_type), Some(state)) => Some(lists::of(entity_type, key, entity.version, state)),
-            _ => None,
-        };
-        match rows {
-            Some(rows) => self.set_rows(key, &[], rows),
-            None => self.rows_are_wrong(key, has_unknown_event),
-        }
+        self.entities.list_copied(key, &[])?;
         if !is_kept {
             // Its record contains no state, so it is folded again at the next request.
-            self.entities.remove(key);
+            self.entities.cache.remove(key);
         }
+        Ok(())
+    }
+
+    fn erase_leases_and_cursors(&mut self) -> Result<(), Error> {
+        for key in leases_and_cursors(self.entities.overlay)? {
+            self.entities.entity(&key)?;
+            self.entities.erase(&key)?;
+        }
+        self.meta.next_effect = 0;
         Ok(())
     }
 
     fn open_restored(&mut self, now: Restoring) -> Result<Outcome, Error> {
         let Restoring { backup, cluster, head, keeps_feed, .. } = now;
         if *keeps_feed {
-            self.restart_feed(backup.0 as u64)?;
+            self.feed.restart(self.entities.overlay, self.entry_index, backup.0 as u64)?;
         }
         (self.meta.next_effect, self.meta.next_timer) = (head.effects, head.timers);
         let past = Restored::after(backup, cluster, head);
-        self.overlay.replicated().put(keys::ORIGINS, encode(&past)?);
-        self.overlay.replicated().delete(keys::RESTORING);
-        self.load_restores()?;
-        self.load()?;
+        self.entities.overlay.replicated().put(keys::ORIGINS, encode(&past)?);
+        self.entities.overlay.replicated().delete(keys::RESTORING);
+        *self.restores = Restores::load(self.entities.overlay)?;
         Ok(Outcome::Done)
-    }
-
-    /// The record for the children of this shard. With it, their jobs keep the idempotency keys that they have here.
-    pub(in crate::replica) fn past_of_children(&self, cluster: ClusterId) -> Restored {
-        Restored::after(self.restores.past.as_ref().map_or(NO_BACKUP, |past| past.backup), cluster, self.head())
-    }
-
-    pub(in crate::replica) fn inherit_past(&mut self, past: &Restored, version_floor: u64) -> Result<(), Error> {
-        self.overlay.replicated().put(keys::ORIGINS, encode(past)?);
-        self.overlay.replicated().put(keys::VERSION_FLOOR, encode(&version_floor)?);
-        self.load_restores()
     }
 
     /// Returns `Done` when nothing is left, and `Changed` while there is more.
     fn clear(&mut self, limit: usize, keeps_feed: bool) -> Result<Outcome, Error> {
-        self.entities.clear();
-        self.unlisted = lists::Unlisted::default();
+        self.entities.cache.clear();
+        self.entities.lists.unlisted = lists::Unlisted::default();
         let mut left = limit;
         for kind in copied_kinds() {
             let mut rows = Cursor::of(kind);
             while left > 0
-                && let Some((key, _)) = rows.next(&self.overlay)?
+                && let Some((key, _)) = rows.next(self.entities.overlay)?
             {
                 if keeps_feed && is_feed_setting(&key) {
                     continue;
                 }
                 left -= 1;
                 if let Some((entity, sequence)) = keys::parse_history(&key) {
-                    self.overlay.detach_from(&entity, sequence)?;
+                    self.entities.overlay.detach_from(&entity, sequence)?;
                 }
-                self.overlay.replicated().delete(key);
+                self.entities.overlay.replicated().delete(key);
             }
         }
-        let rows = self.overlay.scan(RowKind::List.prefix(), RowKind::List.end(), limit * ROWS_PER_PAIR)?;
+        let rows = self.entities.overlay.scan(RowKind::List.prefix(), RowKind::List.end(), limit * ROWS_PER_PAIR)?;
         let has_more = left == 0 || rows.len() == limit * ROWS_PER_PAIR;
-        rows.into_iter().for_each(|(key, _)| self.overlay.local().delete(key));
+        rows.into_iter().for_each(|(key, _)| self.entities.overlay.local().delete(key));
         if has_more {
             return Ok(Outcome::Changed { version: 0 });
         }
-        self.overlay.replicated().delete(keys::RESTORING);
+        self.entities.overlay.replicated().delete(keys::RESTORING);
         self.restores.now = None;
-        self.load()?;
         Ok(Outcome::Done)
-    }
-
-    /// Checks a chunk before it is proposed, and returns the reason against it. All replicas apply the log, so it must
-    /// not contain a chunk that none can read.
-    pub fn refusal(&self, backup: BackupId, chunk: &[u8]) -> Option<Outcome> {
-        match (&self.restores.now, &self.restores.past) {
-            (Some(now), _) if now.backup != backup => Some(Outcome::Declined(Declined::OtherBackup)),
-            (Some(now), _) if validation::read_chunk(&now.head, chunk).is_some() => None,
-            (Some(_), _) => Some(Outcome::Declined(Declined::Damaged)),
-            (None, Some(past)) if past.backup == backup => Some(Outcome::Duplicate),
-            (None, _) => Some(Outcome::Declined(Declined::OutOfOrder)),
-        }
-    }
-
-    /// The result that a `Begin` would have now.
-    pub fn probe(&mut self, backup: BackupId) -> Result<Outcome, Error> {
-        let is_empty = self.is_empty(Ignored::LeasesAndFeed)?;
-        Ok(match (&self.restores.now, &self.restores.past) {
-            (Some(_), _) => Outcome::Done,
-            (None, Some(past)) if past.backup == backup => Outcome::Duplicate,
-            (None, _) if is_empty => Outcome::Done,
-            (None, _) => Outcome::Declined(Declined::NotEmpty),
-        })
-    }
-
-    /// The head of the shard's part in a backup.
-    pub fn head(&self) -> ShardHead {
-        let position = self.meta.progress.position;
-        ShardHead {
-            shard: self.overlay.group().shard(),
-            term: position.map_or(0, |position| position.term),
-            index: position.map_or(0, |position| position.index),
-            effects: self.meta.next_effect,
-            timers: self.meta.next_timer,
-            origins: self.restores.origins().to_vec(),
-        }
     }
 }

@@ -91,7 +91,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 fn change(state: &mut AppliedState, of: u8, effects: Vec<Effect>, cause: Cause, pays: Option<(u64, bool)>) -> Item {
     let key = purse(of);
-    let base_version = state.entity(&key).expect("readable").version;
+    let base_version = state.entity_writer().entity(&key).expect("readable").version;
     let event = |(add, _)| encode_event::<Purse>(&add).expect("encodes");
     let answer = pays.filter(|(_, keyed)| *keyed).map(|_| KeyedAnswer {
         idempotency_key: format!("k{base_version}"),
@@ -204,8 +204,8 @@ fn rows(state: &AppliedState) -> Vec<(Vec<u8>, Bytes)> {
 
 fn assert_same(restored: &mut AppliedState, original: &mut AppliedState) {
     assert_eq!(rows(restored), rows(original));
-    assert_eq!(restored.outbox, original.outbox);
-    assert_eq!(restored.letters, original.letters);
+    assert_eq!(*restored.outbox, *original.outbox);
+    assert_eq!(*restored.letters, *original.letters);
     assert_eq!(restored.meta.next_effect, original.meta.next_effect);
     assert_eq!(restored.meta.next_timer, original.meta.next_timer);
     restored.timers.find_next(&restored.overlay).expect("readable");
@@ -213,7 +213,8 @@ fn assert_same(restored: &mut AppliedState, original: &mut AppliedState) {
     assert_eq!(restored.timers.next_at_ms(), original.timers.next_at_ms());
     for number in 0..6 {
         let state = |state: &mut AppliedState| {
-            let entity = state.entity(&purse(number)).expect("readable");
+            let mut entities = state.entity_writer();
+            let entity = entities.entity(&purse(number)).expect("readable");
             let total = entity.state.as_ref().and_then(|state| state.downcast_ref::<u64>().copied());
             (entity.version, entity.at_ms, total)
         };
@@ -246,7 +247,7 @@ fn versions_are_skipped_once_and_only_below_a_floor() {
         let mut restarted = open(&storage);
         assert_eq!(pay(&mut restarted, 5000), Outcome::Changed { version });
         assert_eq!(pay(&mut restarted, 9000), Outcome::Changed { version: version + 1 });
-        let history = restarted.history(&purse(0), 0, 10).expect("readable");
+        let history = restarted.entity_reader().history(&purse(0), 0, 10).expect("readable");
         assert_eq!(history.iter().map(|event| event.sequence).collect::<Vec<_>>(), [1, version, version + 1]);
     }
 }
@@ -324,7 +325,7 @@ proptest! {
             *state = open(disk);
         }
         prop_assert_eq!(rows(&one), rows(&other), "also on disk");
-        prop_assert_eq!(one.outbox, other.outbox);
+        prop_assert_eq!(&*one.outbox, &*other.outbox);
     }
 
     #[test]
@@ -406,7 +407,7 @@ fn only_an_empty_shard_begins() {
     live(&mut quiet, vec![Step::Tell(0), Step::EndFirst]);
     assert_eq!(step(&mut quiet, BACKUP, begin.clone()), Outcome::Declined(Declined::NotEmpty));
     let mut read = open(&disk());
-    assert_eq!(read.entity(&purse(1)).expect("readable").version, 0);
+    assert_eq!(read.entity_writer().entity(&purse(1)).expect("readable").version, 0);
     assert_eq!(step(&mut read, BACKUP, begin), Outcome::Done, "asking is not using");
 }
 
@@ -578,7 +579,8 @@ fn a_replica_that_applies_everything_at_once_has_a_checkpoint_that_one_write_tak
     checkpoint(&mut restored);
     let mut restored = open(&storage);
     for number in [0, COUNT / 2, COUNT - 1] {
-        let entity = restored.entity(&heavy(number)).expect("readable");
+        let mut entities = restored.entity_writer();
+        let entity = entities.entity(&heavy(number)).expect("readable");
         let bytes = entity.state.as_ref().and_then(|state| state.downcast_ref::<String>()).map(String::len);
         assert_eq!((entity.version, bytes), (1, Some(EACH as usize)), "kept or folded again");
     }

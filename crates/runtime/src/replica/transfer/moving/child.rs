@@ -3,11 +3,15 @@
 //! ONE-WRITER: a child ignores a chunk unless it follows the last one. So the late chunk of a former owner cannot replace
 //! the newer rows that the next owner has sent.
 
-use super::Row;
+use super::{Moving, Row};
 use crate::replica::{
-    applied::{AppliedState, Entity, without_state},
-    lists,
-    rows::{RowKind, decode, encode, keys, overlay::first_event, wrong_row},
+    applied::{Entity, EntityWriter, without_state},
+    lists::Indexes,
+    rows::{
+        RowKind, decode, encode, keys,
+        overlay::{Overlay, first_event},
+        wrong_row,
+    },
 };
 use bytes::Bytes;
 use quorate_entity::{EntityKey, wire};
@@ -47,6 +51,15 @@ impl Chunk {
 }
 
 impl Intake {
+    /// `None` for an open shard.
+    pub(super) fn load(rows: &Overlay) -> Result<Option<Intake>, Error> {
+        if rows.group().layout().is_none_or(|layout| layout == 0) {
+            return Ok(None);
+        }
+        let intake: Intake = rows.value(keys::INTAKE)?.unwrap_or_default();
+        Ok((!intake.is_open).then_some(intake))
+    }
+
     /// Notes a row. Returns `true` if it is an event or a record that the child cannot have yet.
     fn note_new(&mut self, key: &[u8], value: Option<&[u8]>) -> bool {
         let last = match (RowKind::of(key), value) {
@@ -62,34 +75,36 @@ impl Intake {
     }
 }
 
-impl AppliedState {
+impl Moving {
     /// The last chunk that a child has taken; `None` if it is open.
     pub fn last_chunk(&self) -> Option<ChunkId> {
-        self.moving.intake.as_ref().map(|intake| intake.last)
+        self.intake.as_ref().map(|intake| intake.last)
     }
 
-    /// `None` for an open shard.
-    pub(super) fn stored_intake(&self) -> Result<Option<Intake>, Error> {
-        if self.overlay.group().layout().is_none_or(|layout| layout == 0) {
-            return Ok(None);
-        }
-        let intake: Intake = self.overlay.value(keys::INTAKE)?.unwrap_or_default();
-        Ok((!intake.is_open).then_some(intake))
+    fn store_intake(&mut self, rows: &mut Overlay, intake: Intake) -> Result<(), Error> {
+        rows.replicated().put(keys::INTAKE, encode(&intake)?);
+        self.intake = (!intake.is_open).then_some(intake);
+        Ok(())
     }
 
-    /// Returns `false` if the child lacks its inheritance.
-    pub fn open_child(&mut self, at_ms: u64) -> Result<bool, Error> {
-        let Some(intake) = self.moving.intake.clone() else { return Ok(true) };
-        let has_inherited = self.inherit(at_ms)?;
-        if has_inherited {
-            self.store_intake(Intake { last: intake.last, is_open: true, ..Intake::default() })?;
-            self.moving.effects.clear();
-        }
-        Ok(has_inherited)
+    /// Ends the intake of a child that has taken its inheritance.
+    pub(super) fn end_intake(&mut self, rows: &mut Overlay, last: ChunkId) -> Result<(), Error> {
+        self.store_intake(rows, Intake { last, is_open: true, ..Intake::default() })?;
+        self.effects.clear();
+        Ok(())
     }
+}
 
-    pub(super) fn take_rows(&mut self, Chunk { id, rows }: Chunk) -> Result<(), Error> {
-        if self.last_chunk().is_none_or(|last| id <= last) {
+/// Applies the chunks that a child gets.
+pub(crate) struct ChunkWriter<'a> {
+    pub moving: &'a mut Moving,
+    pub entities: EntityWriter<'a>,
+    pub indexes: &'a mut Indexes,
+}
+
+impl ChunkWriter<'_> {
+    pub fn take_rows(&mut self, Chunk { id, rows }: Chunk) -> Result<(), Error> {
+        if self.moving.last_chunk().is_none_or(|last| id <= last) {
             return Ok(());
         }
         let mut intake = self.moving.intake.clone().unwrap_or_default();
@@ -105,23 +120,22 @@ impl AppliedState {
             self.take_row(key, value, is_new)?;
         }
         // This stores the states that were folded. Nothing reads the entities before the switch.
-        self.settle()?;
-        self.entities.clear();
-        self.store_intake(Intake { last: id, ..intake })
-    }
-
-    fn store_intake(&mut self, intake: Intake) -> Result<(), Error> {
-        self.overlay.replicated().put(keys::INTAKE, encode(&intake)?);
-        self.moving.intake = (!intake.is_open).then_some(intake);
-        Ok(())
+        self.entities.settle()?;
+        self.entities.cache.clear();
+        self.moving.store_intake(self.entities.overlay, Intake { last: id, ..intake })
     }
 
     fn take_row(&mut self, key: &[u8], value: Option<&[u8]>, is_new: bool) -> Result<(), Error> {
         if let Some(entity) = keys::parse_entity(key) {
-            return self.keeping_indexes(&entity, |state| state.take_record(&entity, value, is_new));
+            if !self.indexes.cover(&entity) {
+                return self.take_record(&entity, value, is_new);
+            }
+            let before = self.indexes.rows_before(&mut self.entities, &entity)?;
+            self.take_record(&entity, value, is_new)?;
+            return self.indexes.replace_rows(&mut self.entities, &entity, &before);
         }
         match (RowKind::of(key), value) {
-            (Some(RowKind::IndexScope), Some(scope)) => self.copy_scope(scope)?,
+            (Some(RowKind::IndexScope), Some(scope)) => self.indexes.copy_scope(&mut self.entities, scope)?,
             (Some(RowKind::TimerName), value) => self.take_timer(key, value)?,
             (Some(RowKind::Outbox), Some(_)) => {
                 self.moving.effects.insert(key.to_vec());
@@ -129,7 +143,7 @@ impl AppliedState {
             }
             // Every child gets such a deletion.
             (Some(RowKind::Outbox), None) if !self.moving.effects.remove(key) => {}
-            (Some(RowKind::DeadLetter), None) if self.overlay.get(key)?.is_none() => {}
+            (Some(RowKind::DeadLetter), None) if self.entities.overlay.get(key)?.is_none() => {}
             _ => self.set_row(key, value),
         }
         Ok(())
@@ -141,10 +155,10 @@ impl AppliedState {
         let Some((entity, sequence)) = keys::parse_history(key) else { return Ok(()) };
         let version = match last_version.take() {
             Some((last, version)) if last == entity => version,
-            _ => self.record(&entity)?.0,
+            _ => self.entities.reader().record(&entity)?.0,
         };
         if sequence <= version {
-            self.overlay.detach_from(&entity, sequence)?;
+            self.entities.overlay.detach_from(&entity, sequence)?;
         }
         *last_version = Some((entity, version));
         Ok(())
@@ -153,7 +167,7 @@ impl AppliedState {
     /// Replaces both rows of a timer. Only the one with its name tells the key of the other.
     fn take_timer(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Error> {
         let timer_key = |name: &[u8]| decode(name).map(|(at_ms, number)| keys::timer(at_ms, number));
-        if let Some(name) = self.overlay.get(key)? {
+        if let Some(name) = self.entities.overlay.get(key)? {
             self.set_row(&timer_key(&name)?, None);
             self.set_row(key, None);
         }
@@ -169,43 +183,39 @@ impl AppliedState {
         let replacing = record.filter(|_| !is_new).map(without_state).transpose()?;
         // An entity with one event or none is not expected to have answers that refer to it.
         if record.is_none() || replacing.is_some_and(|(_, events)| events < first_event::EVENTS_MIN) {
-            self.overlay.detach_from(key, 1)?;
+            self.entities.overlay.detach_from(key, 1)?;
         }
-        let known = self.registry.entity_type(&key.entity_type).filter(|known| known.lists_version() > 0).cloned();
+        let known = self.entities.registry.entity_type(&key.entity_type).filter(|known| known.lists_version() > 0);
         let Some(known) = known else {
-            self.entities.remove(key);
+            self.entities.cache.remove(key);
             self.set_row(&keys::entity(key), record);
             return Ok(());
         };
         if !is_new {
-            self.entity(key)?;
+            self.entities.entity(key)?;
         }
-        let before = match self.entities.remove(key) {
+        let before = match self.entities.cache.remove(key) {
             _ if is_new => Vec::new(),
-            Some(Entity { version, state: Some(state), .. }) => self.unlisted.rows_before(&known, key, version, &state),
+            Some(Entity { version, state: Some(state), .. }) => {
+                self.entities.lists.unlisted.rows_before(known, key, version, &state)
+            }
             closed => {
-                self.rows_are_wrong(key, closed.is_some_and(|entity| entity.has_unknown_event));
+                self.entities.list_writer().rows_are_wrong(key, closed.is_some_and(|entity| entity.has_unknown_event));
                 Vec::new()
             }
         };
         self.set_row(&keys::entity(key), record);
-        let is_folded = self.entity_without_rebuild(key)?.needs_rebuild();
-        let entity = self.entity(key)?;
+        let is_folded = self.entities.entity_without_rebuild(key)?.needs_rebuild();
         if is_folded {
-            entity.touch();
+            self.entities.entity(key)?.touch();
         }
-        let has_unknown_event = entity.has_unknown_event;
-        match entity.state.as_ref().map(|state| lists::of(&known, key, entity.version, state)) {
-            Some(after) => self.set_rows(key, &before, after),
-            None => self.rows_are_wrong(key, has_unknown_event),
-        }
-        Ok(())
+        self.entities.list_copied(key, &before)
     }
 
     fn set_row(&mut self, key: &[u8], value: Option<&[u8]>) {
         match value {
-            Some(value) => self.overlay.replicated().put(key, value),
-            None => self.overlay.replicated().delete(key),
+            Some(value) => self.entities.overlay.replicated().put(key, value),
+            None => self.entities.overlay.replicated().delete(key),
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::{
             hold::ShardHold,
         },
         rows::{decode, encode, keys},
-        transfer::backup::Restored,
+        transfer::backup::{Restored, Restores},
     },
 };
 use bytes::Bytes;
@@ -44,12 +44,12 @@ impl AppliedState {
             of,
             effects: self.meta.next_effect,
             timers: self.meta.next_timer,
-            past: self.past_of_children(cluster),
+            past: self.restores.past_of_children(cluster, self.head()),
             version_floor: self.restores.version_floor(),
             received: self.received.of_others(self.overlay.group().shard()),
             hold: self.hold.clone(),
             feed: self.feed.record().clone(),
-            ancestry: Tail(self.ancestry_of_children(of)?),
+            ancestry: Tail(self.feed.ancestry_of_children(&self.overlay, self.next_index(), of)?),
         };
         let mut rows = Vec::new();
         if let Some(versions) = self.overlay.get(keys::ERASED_VERSIONS)? {
@@ -60,12 +60,13 @@ impl AppliedState {
     }
 
     /// Makes a child continue where its parent was sealed. Returns `false` if it has no inheritance.
-    pub(super) fn inherit(&mut self, at_ms: u64) -> Result<bool, Error> {
+    pub fn open_child(&mut self, at_ms: u64) -> Result<bool, Error> {
+        let Some(last_chunk) = self.moving.last_chunk() else { return Ok(true) };
         let Some(row) = self.overlay.get(keys::INHERITANCE)? else { return Ok(false) };
         let Inheritance { of, effects, timers, past, version_floor, received, hold, feed, ancestry } = decode(&row)?;
         self.overlay.replicated().delete(keys::INHERITANCE);
         (self.meta.next_effect, self.meta.next_timer) = (effects, timers);
-        self.inherit_past(&past, version_floor)?;
+        self.restores = Restores::inherit(&mut self.overlay, &past, version_floor)?;
         for (parent, below, numbers) in received {
             // Any child of that parent may have the sender.
             for source in of.children(parent).map(|child| GroupId(child.0)) {
@@ -77,7 +78,9 @@ impl AppliedState {
         }
         self.load()?;
         self.hold.inherit(&mut self.overlay, &self.outbox, hold, at_ms)?;
-        self.inherit_feed(feed, ancestry.0)?;
+        let next_entry = self.next_index();
+        self.feed.inherit(&mut self.overlay, self.current_entry.index, next_entry, feed, ancestry.0)?;
+        self.moving.end_intake(&mut self.overlay, last_chunk)?;
         Ok(true)
     }
 }

@@ -16,18 +16,18 @@ mod parent;
 mod reader;
 #[cfg(test)]
 mod tests;
+pub mod tracking;
 
+pub(crate) use child::ChunkWriter;
 pub use child::{Chunk, ChunkId};
 pub use count::RowCount;
 pub use parent::Outflow;
+pub(crate) use parent::OutflowWriter;
 pub use reader::{Position, Reader, Receiver, size};
 
 use crate::{
     catalog::Move,
-    replica::{
-        applied::AppliedState,
-        rows::{RowKind, keys, wrong_row},
-    },
+    replica::rows::{RowKind, keys, overlay::Overlay},
 };
 use bytes::Bytes;
 use child::Intake;
@@ -81,6 +81,14 @@ pub struct Moving {
 }
 
 impl Moving {
+    pub(in crate::replica) fn load(rows: &mut Overlay) -> Result<Self, Error> {
+        let outflow: Option<Outflow> = rows.value(keys::OUTFLOW)?;
+        tracking::track_for(rows, outflow.as_ref());
+        let intake = Intake::load(rows)?;
+        let effects = if intake.is_some() { rows.scan_all(RowKind::Outbox)? } else { Vec::new() };
+        Ok(Self { outflow, intake, effects: effects.into_iter().map(|(key, _)| key).collect() })
+    }
+
     pub fn outflow(&self) -> Option<&Outflow> {
         self.outflow.as_ref()
     }
@@ -96,33 +104,12 @@ impl Moving {
     pub fn is_under_way(&self) -> bool {
         self.outflow.is_some() || self.intake.is_some()
     }
-}
 
-impl AppliedState {
-    pub(in crate::replica) fn load_moving(&mut self) -> Result<(), Error> {
-        let outflow: Option<Outflow> = self.overlay.value(keys::OUTFLOW)?;
-        self.track_for(outflow.as_ref());
-        let intake = self.stored_intake()?;
-        let effects = if intake.is_some() { self.overlay.scan_all(RowKind::Outbox)? } else { Vec::new() };
-        self.moving = Moving { outflow, intake, effects: effects.into_iter().map(|(key, _)| key).collect() };
-        Ok(())
-    }
-
-    pub(in crate::replica) fn step_move(&mut self, step: Step) -> Result<(), Error> {
-        match step {
-            Step::Chunk(chunk) => self.take_rows(chunk),
-            Step::Open { at_ms } => {
-                if !self.open_child(at_ms)? {
-                    return Err(wrong_row("a new shard lacks its inheritance"));
-                }
-                Ok(())
-            }
-            Step::Track(next) => self.begin_tracking(next),
-            Step::Sent { layout, position } => self.note_sent(layout, position),
-            Step::FeedSent { layout, below } => self.note_feed_sent(layout, below),
-            Step::Seal { layout, attempt } => self.seal(layout, attempt),
-            Step::Unseal { layout, attempt, at_ms } => self.unseal(layout, attempt, at_ms),
-            Step::Forget { layout, at_ms } => self.forget_move(layout, at_ms),
-        }
+    /// Number of log entries since the first one whose changes the children may lack.
+    pub fn backlog(&self, rows: &Overlay, next_entry: u64) -> Result<u64, Error> {
+        let Some(outflow) = &self.outflow else { return Ok(0) };
+        let first = rows.scan(&outflow.position.tracked, RowKind::TrackedKeys.end(), 1)?;
+        let index = first.first().and_then(|(key, _)| keys::parse_tracked(key));
+        Ok(index.map_or(0, |index| next_entry.saturating_sub(index)))
     }
 }

@@ -246,7 +246,7 @@ impl Reader {
                 if tracked > 0 && self.position.will_scan(&keys::history(&entity, u64::MAX)) {
                     continue;
                 }
-                match state.record(&entity)? {
+                match state.entity_reader().record(&entity)? {
                     (version, record) if version == tracked => record_row(keys::entity(&entity).into_vec(), record)?,
                     // It has changed again, so it follows its later events.
                     _ => continue,
@@ -282,16 +282,6 @@ impl Page {
             }
         }
         Ok(page)
-    }
-}
-
-impl AppliedState {
-    /// Number of log entries since the first one whose changes the children may lack.
-    pub fn move_backlog(&self) -> Result<u64, Error> {
-        let Some(outflow) = &self.moving.outflow else { return Ok(0) };
-        let first = self.overlay.scan(&outflow.position.tracked, RowKind::TrackedKeys.end(), 1)?;
-        let index = first.first().and_then(|(key, _)| keys::parse_tracked(key));
-        Ok(index.map_or(0, |index| self.next_index().saturating_sub(index)))
     }
 }
 

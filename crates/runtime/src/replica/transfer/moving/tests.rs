@@ -3,7 +3,7 @@ use crate::{
     catalog::Layout,
     replica::{
         LogPlace, Registry,
-        applied::tests::checkpoint,
+        applied::{AppliedState, tests::checkpoint},
         entry::{Change, Item, KeyedAnswer, Outcome},
         lists::{IndexSet, IndexStep},
     },
@@ -121,7 +121,7 @@ impl Family {
         };
         let change = Change {
             key: key(id),
-            base_version: self.parent.entity(&key(id)).expect("readable").version,
+            base_version: self.parent.entity_writer().entity(&key(id)).expect("readable").version,
             at_ms: index,
             events: vec![encode_event::<Note>(&text).expect("encodes")],
             effects,

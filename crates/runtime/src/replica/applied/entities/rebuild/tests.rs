@@ -2,7 +2,7 @@ use super::*;
 use crate::{
     replica::{
         Registry,
-        applied::tests::checkpoint,
+        applied::{AppliedState, tests::checkpoint},
         entry::{Change, Item, Outcome},
     },
     request::{CausalChain, Cause},
@@ -47,7 +47,7 @@ fn open<const STATE: u16, const LISTS: u16>(storage: &Arc<dyn Storage>) -> Appli
 }
 
 fn add(state: &mut AppliedState, added: u64, effects: Vec<Effect>) {
-    let base_version = state.entity_without_rebuild(&key()).expect("readable").version;
+    let base_version = state.entity_writer().entity_without_rebuild(&key()).expect("readable").version;
     let events = vec![encode_event::<Sum<1, 0>>(&added).expect("encodes")];
     let (cause, chain) = (Cause::Client, CausalChain::default());
     let change = Change { key: key(), base_version, at_ms: 1, events, effects, cause, chain, answer: None };
@@ -62,31 +62,31 @@ fn upgraded<const LISTS: u16>() -> (Arc<dyn Storage>, AppliedState) {
     checkpoint(&mut earlier);
     let mut state = open::<2, LISTS>(&storage);
     add(&mut state, 5, Vec::new());
-    assert!(state.has_waiting_rebuilds(), "apply leaves the rebuild to others");
+    assert!(state.entities.has_waiting_rebuilds(), "apply leaves the rebuild to others");
     (storage, state)
 }
 
 fn finish(state: &mut AppliedState, mut rebuild: Rebuild) {
-    while let Some(events) = state.continue_rebuild(&mut rebuild).expect("readable") {
+    while let Some(events) = state.entity_writer().continue_rebuild(&mut rebuild).expect("readable") {
         rebuild.fold(&events);
     }
 }
 
 /// Begins the rebuild, and folds all present events.
 fn begin(state: &mut AppliedState) -> Rebuild {
-    let (_, mut rebuild) = state.begin_rebuild().expect("one is pending");
-    let events = state.continue_rebuild(&mut rebuild).expect("readable").expect("there are events");
+    let (_, mut rebuild) = state.entity_writer().begin_rebuild().expect("one is pending");
+    let events = state.entity_writer().continue_rebuild(&mut rebuild).expect("readable").expect("there are events");
     rebuild.fold(&events);
     rebuild
 }
 
 fn built_sum(state: &mut AppliedState) -> Option<u64> {
-    state.entity_without_rebuild(&key()).expect("readable").state.as_ref()?.downcast_ref().copied()
+    state.entity_writer().entity_without_rebuild(&key()).expect("readable").state.as_ref()?.downcast_ref().copied()
 }
 
 fn rows(state: &mut AppliedState) -> Vec<u64> {
     let ((start, end), list) = (keys::rows_of("sum"), keys::list("sum", "all", ""));
-    let rows = state.scan_rows(&start, &end, 10).expect("readable");
+    let rows = state.entity_writer().scan_rows(&start, &end, 10).expect("readable");
     rows.iter().map(|(row, _)| keys::parse_place(&list, row).expect("a row").0).collect()
 }
 
@@ -115,7 +115,7 @@ fn restart_during_a_rebuild_corrects_the_rows() {
 #[test]
 fn reader_that_does_not_wait_sees_the_present_state_and_rows() {
     let (_, mut state) = upgraded::<1>();
-    let seen = state.with_state(&key(), |sum| sum.downcast_ref::<u64>().copied()).expect("readable");
+    let seen = state.entity_reader().with_state(&key(), |sum| sum.downcast_ref::<u64>().copied()).expect("readable");
     assert_eq!(seen, Some((2, Some(15))));
     assert_eq!(rows(&mut state), [15]);
 }

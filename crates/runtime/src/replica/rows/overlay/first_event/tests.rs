@@ -54,7 +54,7 @@ fn open(storage: &Arc<dyn Storage>) -> AppliedState {
 
 /// Adds events. The answer under `key` has the text of the events.
 fn change(state: &mut AppliedState, events: &[&str], key: &str, effects: Vec<Effect>) {
-    let base_version = state.entity(&note()).unwrap().version;
+    let base_version = state.entity_writer().entity(&note()).unwrap().version;
     let (idempotency_key, reply) = (key.into(), events.concat().into_bytes());
     let answer = Some(KeyedAnswer { idempotency_key, fingerprint: [1; 16], reply, version: 1, expires_at_ms: 9 });
     let events = events.iter().map(|text| encode_event::<Note>(&(*text).to_owned()).unwrap()).collect();
@@ -88,7 +88,7 @@ fn stored_copies(storage: &Arc<dyn Storage>) -> usize {
 }
 
 fn text(state: &mut AppliedState) -> String {
-    state.entity(&note()).unwrap().state.as_ref().unwrap().downcast_ref::<String>().unwrap().clone()
+    state.entity_writer().entity(&note()).unwrap().state.as_ref().unwrap().downcast_ref::<String>().unwrap().clone()
 }
 
 fn reply(state: &AppliedState, key: &str) -> String {

@@ -17,10 +17,9 @@ mod tests;
 pub use lookup::Current;
 pub use moves::Ancestry;
 
-use super::AppliedState;
 use crate::replica::{
     entry::{ChangeRef, EffectRef},
-    rows::{decode, encode, keys, wrong_row},
+    rows::{decode, encode, keys, overlay::Overlay, wrong_row},
 };
 use bytes::Bytes;
 use quorate_entity::{__private::invariant, EntityKey, codec::Tail};
@@ -64,7 +63,7 @@ pub struct FeedRecord {
     deleted_below: u64,
 }
 
-/// The feed in a replica's applied state.
+/// The feed in a replica's applied state. In its methods, `entry` is the index of the log entry that is being applied.
 #[derive(Default)]
 pub struct AppliedFeed {
     record: FeedRecord,
@@ -121,6 +120,17 @@ impl FeedRow {
     }
 }
 
+impl FeedRecord {
+    pub fn is_on(&self) -> bool {
+        !self.types.is_empty()
+    }
+
+    /// True if no cursor can reach the row.
+    pub fn is_unreachable(&self, row: &FeedRow) -> bool {
+        !self.is_on() || row.index < self.first
+    }
+}
+
 impl AppliedFeed {
     pub fn record(&self) -> &FeedRecord {
         &self.record
@@ -133,63 +143,41 @@ impl AppliedFeed {
     pub fn end(&self) -> u64 {
         self.end
     }
-}
 
-impl FeedRecord {
-    pub fn is_on(&self) -> bool {
-        !self.types.is_empty()
-    }
-
-    /// True if no cursor can reach the row.
-    pub fn is_unreachable(&self, row: &FeedRow) -> bool {
-        !self.is_on() || row.index < self.first
-    }
-}
-
-impl AppliedState {
-    /// The index that the next log entry gets.
-    pub fn next_index(&self) -> u64 {
-        self.meta.progress.position.map_or(0, |position| position.index + 1)
-    }
-
-    /// The index that the row of the next log entry gets.
-    pub(crate) fn next_feed_index(&self) -> u64 {
-        self.feed.ancestry.base + self.next_index()
-    }
-
-    /// The index of the row of the present log entry.
-    fn feed_index(&self) -> u64 {
-        self.feed.ancestry.base + self.current_entry.index
+    /// The index of the row of a log entry.
+    pub fn index_of(&self, entry: u64) -> u64 {
+        self.ancestry.base + entry
     }
 
     /// Up to `limit` rows, from `index` on.
-    pub fn feed_rows(&self, index: u64, limit: usize) -> Result<Vec<FeedRow>, Error> {
-        if index >= self.feed.end {
+    pub fn rows(&self, rows: &Overlay, index: u64, limit: usize) -> Result<Vec<FeedRow>, Error> {
+        if index >= self.end {
             return Ok(Vec::new());
         }
-        let rows = self.overlay.scan(&keys::feed_row(index), &keys::feed_row(self.feed.end), limit)?;
+        let found = rows.scan(&keys::feed_row(index), &keys::feed_row(self.end), limit)?;
         let damaged = || wrong_row("a row of the feed is cut");
-        rows.iter().map(|(key, value)| FeedRow::parse(key, value).ok_or_else(damaged)).collect()
+        found.iter().map(|(key, value)| FeedRow::parse(key, value).ok_or_else(damaged)).collect()
     }
 
     /// Up to `limit` of the oldest rows, also of earlier epochs.
-    pub fn oldest_feed_rows(&self, limit: usize) -> Result<Vec<FeedRow>, Error> {
-        self.feed_rows(self.feed.record.deleted_below, limit)
+    pub fn oldest_rows(&self, rows: &Overlay, limit: usize) -> Result<Vec<FeedRow>, Error> {
+        self.rows(rows, self.record.deleted_below, limit)
     }
 
-    pub(super) fn load_feed(&mut self) -> Result<(), Error> {
-        if let Some(record) = self.overlay.get(keys::FEED)? {
-            let ancestry = self.overlay.value(keys::FEED_ANCESTRY)?;
-            self.feed.record = decode(&record)?;
-            self.feed.ancestry = ancestry.unwrap_or_default();
-            self.feed.end = self.next_feed_index();
+    /// `next_entry` is the index that the next log entry gets.
+    pub(super) fn load(&mut self, rows: &Overlay, next_entry: u64) -> Result<(), Error> {
+        if let Some(record) = rows.get(keys::FEED)? {
+            let ancestry = rows.value(keys::FEED_ANCESTRY)?;
+            self.record = decode(&record)?;
+            self.ancestry = ancestry.unwrap_or_default();
+            self.end = self.index_of(next_entry);
         }
         Ok(())
     }
 
     /// Adds a change to the row of the present entry. `version` is the entity's version after its events.
-    pub(super) fn note_in_feed(&mut self, change: &ChangeRef<'_>, version: u64) {
-        if !self.feed.record.types.contains_key(&*change.key.entity_type) || version == 0 {
+    pub(super) fn note(&mut self, change: &ChangeRef<'_>, version: u64) {
+        if !self.record.types.contains_key(&*change.key.entity_type) || version == 0 {
             return;
         }
         let forgets = || change.effects.iter().any(|effect| matches!(effect, EffectRef::ForgetHistory));
@@ -200,50 +188,50 @@ impl AppliedState {
             false => Deleted::Nothing,
         };
         let events = change.events.len() as u64;
-        self.feed.pending.push(Pointer { key: change.key.clone(), at_ms: change.at_ms, version, events, deleted });
+        self.pending.push(Pointer { key: change.key.clone(), at_ms: change.at_ms, version, events, deleted });
     }
 
     /// Writes the row of the present entry, if it has changes.
-    pub(super) fn write_feed_row(&mut self) -> Result<(), Error> {
-        let Some(at_ms) = self.feed.pending.iter().map(|pointer| pointer.at_ms).max() else { return Ok(()) };
-        let index = self.feed_index();
-        invariant!(index + 1 >= self.feed.end, "FEED-NEVER-SKIPS: consumers may have passed the new row {index}");
-        let row = [&at_ms.to_be_bytes()[..], &encode(&self.feed.pending)?].concat();
-        self.overlay.replicated().put_new(keys::feed_row(index), row);
-        self.feed.pending.clear();
-        self.feed.end = index + 1;
+    pub(super) fn write_row(&mut self, rows: &mut Overlay, entry: u64) -> Result<(), Error> {
+        let Some(at_ms) = self.pending.iter().map(|pointer| pointer.at_ms).max() else { return Ok(()) };
+        let index = self.index_of(entry);
+        invariant!(index + 1 >= self.end, "FEED-NEVER-SKIPS: consumers may have passed the new row {index}");
+        let row = [&at_ms.to_be_bytes()[..], &encode(&self.pending)?].concat();
+        rows.replicated().put_new(keys::feed_row(index), row);
+        self.pending.clear();
+        self.end = index + 1;
         Ok(())
     }
 
-    pub(super) fn step_feed(&mut self, step: FeedStep) -> Result<(), Error> {
+    pub(super) fn step(&mut self, rows: &mut Overlay, entry: u64, step: FeedStep) -> Result<(), Error> {
         match step {
-            FeedStep::Set { settings, .. } if settings.revision <= self.feed.record.revision => return Ok(()),
-            FeedStep::Set { settings, epoch } => self.set_feed(settings, epoch),
-            FeedStep::Trim { before_ms, limit } => self.trim_feed(before_ms, limit as usize)?,
+            FeedStep::Set { settings, .. } if settings.revision <= self.record.revision => return Ok(()),
+            FeedStep::Set { settings, epoch } => self.set(entry, settings, epoch),
+            FeedStep::Trim { before_ms, limit } => self.trim(rows, before_ms, limit as usize)?,
         }
-        let record = encode(&self.feed.record)?;
-        self.overlay.replicated().put(keys::FEED, record);
+        let record = encode(&self.record)?;
+        rows.replicated().put(keys::FEED, record);
         Ok(())
     }
 
     /// Begins another epoch with the same settings, so that no cursor skips the entities of a restore. `epoch` is random.
-    pub(in crate::replica) fn restart_feed(&mut self, epoch: u64) -> Result<(), Error> {
-        if !self.feed.ancestry.earlier.is_empty() {
-            self.feed.ancestry.earlier.clear();
-            self.overlay.replicated().put(keys::FEED_ANCESTRY, encode(&self.feed.ancestry)?);
+    pub(in crate::replica) fn restart(&mut self, rows: &mut Overlay, entry: u64, epoch: u64) -> Result<(), Error> {
+        if !self.ancestry.earlier.is_empty() {
+            self.ancestry.earlier.clear();
+            rows.replicated().put(keys::FEED_ANCESTRY, encode(&self.ancestry)?);
         }
-        let record = &mut self.feed.record;
+        let record = &mut self.record;
         let types = std::mem::take(&mut record.types).into_keys().collect();
         let settings = Settings { revision: record.revision, types, retention_ms: record.retention_ms };
         let epoch = record.epoch ^ epoch;
-        self.set_feed(settings, epoch);
-        self.overlay.replicated().put(keys::FEED, encode(&self.feed.record)?);
+        self.set(entry, settings, epoch);
+        rows.replicated().put(keys::FEED, encode(&self.record)?);
         Ok(())
     }
 
-    fn set_feed(&mut self, Settings { revision, types, retention_ms }: Settings, epoch: u64) {
-        let index = self.feed_index();
-        let record = &mut self.feed.record;
+    fn set(&mut self, entry: u64, Settings { revision, types, retention_ms }: Settings, epoch: u64) {
+        let index = self.index_of(entry);
+        let record = &mut self.record;
         if !record.is_on() {
             (record.epoch, record.first) = (epoch, index);
         }
@@ -256,18 +244,18 @@ impl AppliedState {
             (record.types, record.types_changed) = (types, index);
         }
         (record.revision, record.retention_ms) = (revision, retention_ms);
-        self.feed.end = index + 1;
+        self.end = index + 1;
     }
 
-    fn trim_feed(&mut self, before_ms: u64, limit: usize) -> Result<(), Error> {
-        for row in self.oldest_feed_rows(limit)? {
-            let record = &mut self.feed.record;
+    fn trim(&mut self, rows: &mut Overlay, before_ms: u64, limit: usize) -> Result<(), Error> {
+        for row in self.oldest_rows(rows, limit)? {
+            let record = &mut self.record;
             if row.at_ms >= before_ms && !record.is_unreachable(&row) {
                 break;
             }
             record.deleted_below = row.index + 1;
             record.first = record.first.max(record.deleted_below);
-            self.overlay.replicated().delete(keys::feed_row(row.index));
+            rows.replicated().delete(keys::feed_row(row.index));
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Reads and deletes the events of an entity. Their numbers can have a gap where the shard was restored.
 
-use super::{AppliedState, EventRecord};
+use super::{EntityReader, EntityWriter, EventRecord};
 use crate::{
     replica::{
         entry::VersionedRef,
@@ -18,12 +18,12 @@ const FIRST_SCAN_EVENTS: usize = 16;
 /// Up to this number of events are deleted by their keys. More are found by scans of this size.
 const DELETE_STEP: u64 = 1024;
 
-impl AppliedState {
+impl EntityReader<'_> {
     /// Events after number `after`, oldest first: at most `limit`, and at most [`HISTORY_BYTES_MAX`].
     pub fn history(&self, key: &EntityKey, after: u64, limit: usize) -> Result<Vec<StoredEvent>, Error> {
         let mut page = Page { events: Vec::new(), bytes: 0, limit };
         let first = after.saturating_add(1);
-        match self.entities.get(key) {
+        match self.cache.get(key) {
             Some(entity) if entity.version.saturating_sub(after) <= LATEST_EVENTS_MAX => {
                 for sequence in first.max(entity.forgotten + 1)..=entity.version {
                     let added =
@@ -66,10 +66,12 @@ impl AppliedState {
         }
         Ok(())
     }
+}
 
+impl EntityWriter<'_> {
     /// Deletes an entity's events up to this number, and its rejected tells, whose reasons may quote its data.
-    pub(super) fn forget_history(&mut self, key: &EntityKey, upto: u64) -> Result<(), Error> {
-        self.rejected_tells.forget(&mut self.overlay, key);
+    pub(in crate::replica::applied) fn forget_history(&mut self, key: &EntityKey, upto: u64) -> Result<(), Error> {
+        self.rejected_tells.forget(self.overlay, key);
         let entity = self.entity_before_deletion(key)?;
         let (forgotten, upto) = (entity.forgotten, upto.min(entity.version));
         entity.forgotten = forgotten.max(upto);
