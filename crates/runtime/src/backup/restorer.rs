@@ -116,7 +116,8 @@ impl<'a> Restorer<'a> {
     }
 
     async fn add_chunks(&self, backup: BackupId, chunks: &[(u64, Bytes)]) -> Result<Outcome, ProposeError> {
-        let refusal = chunks.iter().find_map(|(_, chunk)| self.0.machine().look(|state| state.refusal(backup, chunk)));
+        let refusal =
+            chunks.iter().find_map(|(_, chunk)| self.0.machine().look(|state| state.restores.refusal(backup, chunk)));
         if let Some(refused) = refusal {
             return Ok(refused);
         }

@@ -143,7 +143,7 @@ impl Request for ListLetters {
         let letters = owner
             .session
             .machine
-            .look(|state| state.letters_after(self.after, page_size(self.limit)))
+            .look(|state| state.letters.after(&state.overlay, self.after, page_size(self.limit)))
             .map_err(|error| at.unreadable(&error))?;
         Ok(letters.into_iter().map(|(number, letter)| letter_status(at.group.shard(), number, letter).0).collect())
     }
@@ -160,7 +160,7 @@ impl Request for ReadLetter {
     const TAGS: Tags = Tags::new(&[2], &[2]);
 
     async fn answer(&self, at: &Receiver<'_>) -> Result<Self::Response, Refusal> {
-        let letter = at.leading().await?.session.machine.look(|state| state.letter(self.number));
+        let letter = at.leading().await?.session.machine.look(|state| state.letters.read(&state.overlay, self.number));
         Ok(letter
             .map_err(|error| at.unreadable(&error))?
             .map(|letter| letter_status(at.group.shard(), self.number, letter)))
@@ -354,7 +354,9 @@ pub async fn discard_letters(owner: &Owner, numbers: &[u64]) -> Result<Result<()
 
 /// The command that tells an entity that its task was discarded, if it wants one.
 fn discard_notice(session: &Session, number: u64) -> Result<Option<Versioned>, Error> {
-    let Some(letter) = session.machine.look(|state| state.letter(number))? else { return Ok(None) };
+    let Some(letter) = session.machine.look(|state| state.letters.read(&state.overlay, number))? else {
+        return Ok(None);
+    };
     let (from, delivery) = (letter.outgoing.from, letter.outgoing.delivery);
     let Delivery::Task(QueuedTask { task, .. }) = delivery else { return Ok(None) };
     let Some(entity_type) = session.machine.registry().entity_type(&from.entity_type) else { return Ok(None) };

@@ -3,7 +3,7 @@
 use super::effects::{TaskStatus, job_status, page_size};
 use crate::{
     owner::unreadable::Unreadable,
-    replica::applied::{AppliedState, Delivery, ListedId, RejectedTell},
+    replica::applied::{AppliedState, Delivery, ListedId, RejectedTell, Timers},
     routing::{Receiver, Refusal, Request, Tags},
 };
 use quorate_entity::{EntityKey, Versioned};
@@ -29,7 +29,8 @@ impl Request for ListIds {
     const TAGS: Tags = Tags::new(&[22, 0], &[23, 0]);
 
     async fn answer(&self, at: &Receiver<'_>) -> Result<Self::Response, Refusal> {
-        let ids = at.leading().await?.session.machine.ids_after(&self.entity_type, &self.after, page_size(self.limit));
+        let owner = at.leading().await?;
+        let ids = ListedId::after(&owner.session.machine, &self.entity_type, &self.after, page_size(self.limit));
         ids.map_err(|error| at.unreadable(&error))
     }
 }
@@ -46,7 +47,7 @@ impl Request for ReadRefusals {
         let machine = &owner.session.machine;
         let rejected_tells = machine.look(|state| state.rejected_tells.of(&state.overlay, &self.0));
         Ok(Refusals {
-            is_frozen: machine.is_frozen(&self.0),
+            is_frozen: machine.auditor().is_frozen(&self.0),
             is_stopped: machine.is_stopped(&self.0),
             rejected_tells: rejected_tells.map_err(|error| at.unreadable(&error))?,
         })
@@ -129,11 +130,11 @@ pub struct PendingTell<C> {
 fn pending(state: &AppliedState, key: &EntityKey) -> Result<(StoredPending, Vec<u64>), Error> {
     let mut found = StoredPending::default();
     let mut jobs = Vec::new();
-    for (at_ms, timer) in state.timers_of(key, PENDING_MAX + 1)? {
+    for (at_ms, timer) in Timers::of(&state.overlay, key, PENDING_MAX + 1)? {
         let command = shown_command(state, key, &timer.command)?;
         found.timers.push(PendingTimer { name: timer.name, at_ms, command });
     }
-    for (number, outgoing) in &state.outbox {
+    for (number, outgoing) in state.outbox.iter() {
         let from = &outgoing.from;
         match &outgoing.delivery {
             Delivery::Tell { to, command } if (from == key || to == key) && found.tells.len() <= PENDING_MAX => {
@@ -149,6 +150,6 @@ fn pending(state: &AppliedState, key: &EntityKey) -> Result<(StoredPending, Vec<
 
 /// The effects of an erased entity can outlive it, and their commands may have its data.
 fn shown_command(state: &AppliedState, sender: &EntityKey, command: &Versioned) -> Result<Option<Versioned>, Error> {
-    let is_shown = command.bytes.len() <= COMMAND_BYTES_MAX && state.version_of(sender)? > 0;
+    let is_shown = command.bytes.len() <= COMMAND_BYTES_MAX && state.entity_reader().version_of(sender)? > 0;
     Ok(is_shown.then(|| command.clone()))
 }

@@ -62,7 +62,8 @@ impl UnreadCommands {
 
     /// These commands, and some entities with events that the build cannot read.
     pub fn report(&self, machine: &ShardMachine) -> Vec<Unreadable> {
-        let mut entities: Vec<EntityKey> = machine.look(|state| state.with_unknown_events().cloned().collect());
+        let mut entities: Vec<EntityKey> =
+            machine.look(|state| state.entities.with_unknown_events().cloned().collect());
         entities.sort_unstable();
         let event = |entity| {
             let error = "the owner's build cannot decode it".into();

@@ -202,8 +202,13 @@ fn lacks_comparison(session: &Session) -> bool {
 }
 
 fn progress(session: &Session, sending: &Sending) -> Progress {
-    let (outflow, backlog, received) =
-        session.machine.look(|state| (state.moving.outflow().cloned(), state.move_backlog(), state.received.count()));
+    let (outflow, backlog, received) = session.machine.look(|state| {
+        (
+            state.moving.outflow().cloned(),
+            state.moving.backlog(&state.overlay, state.next_index()),
+            state.received.count(),
+        )
+    });
     // Read first: the comparison that ends the wait may find a difference.
     let is_copied = sending.has_caught_up() && !lacks_comparison(session);
     // A wrong replica may have been the owner before. It cancels the move.
@@ -275,7 +280,7 @@ async fn finish(owner: &Owner, layout: u16, attempt: u32) -> Option<MoveAnswer> 
 
 /// `None` if the sender must ask again.
 async fn take(session: &Session, chunk: &Chunk) -> Option<MoveAnswer> {
-    let (id, last) = (chunk.id, || session.machine.look(|state| state.last_chunk()));
+    let (id, last) = (chunk.id, || session.machine.look(|state| state.moving.last_chunk()));
     (session.group.capacity() == Capacity::Enough).then_some(())?;
     session.wait_for_checkpoints(CHECKPOINTS_WAITING).await;
     probe::pause(Point::TakesChunk, session.group.me()).await;

@@ -184,7 +184,7 @@ impl Entities {
         if request.cause != Cause::Client || *request.key.entity_type == *LEASE_TYPE {
             return Ok(None);
         }
-        if self.session.machine.look(|state| state.is_outbox_full(self.session.options.outbox, self.outbox_bytes_max)) {
+        if self.session.machine.look(|state| state.outbox.is_full(self.session.options.outbox, self.outbox_bytes_max)) {
             return Err("shard.outbox");
         }
         if self.session.machine.dirty_bytes() >= self.dirty_bytes_max {

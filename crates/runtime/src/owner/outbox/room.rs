@@ -89,7 +89,7 @@ impl Outbox {
             let uncommitted = self.room.uncommitted.lock();
             uncommitted.range((root, 0)..=(root, u32::MAX)).map(|((_, length), count)| (*length, *count)).collect()
         };
-        let (waiting, outbox_len) = machine.look(|state| (state.waiting_of(root), state.outbox.len()));
+        let (waiting, outbox_len) = machine.look(|state| (state.outbox.waiting_of(root), state.outbox.len()));
         // Without this exception, two entities with many requests for each other would deadlock: the answers of each wait
         // behind its own requests.
         let blocked = if outbox_len < options.outbox / 2 { self.lanes.blocked_of(root) } else { 0 };
