@@ -1,6 +1,7 @@
 //! Validation errors of a request: all wrong fields at once, each with its JSON path.
 
 use crate::stock::sku;
+use crate::{Currency, Money};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -78,6 +79,12 @@ impl Checks {
             self.wrong(field, detail);
         }
         normal
+    }
+
+    /// `units` in the currency of `field`; `None` if the code is unknown, or the units are out of range.
+    pub fn money(&mut self, field: &str, units: i64, code: &str) -> Option<Money> {
+        let currency = code.parse::<Currency>().map_err(|unknown| self.wrong(field, unknown.to_string())).ok()?;
+        Money::new(units, currency).ok()
     }
 
     /// Checks the key-value pairs that a client stores with a resource for its own use.

@@ -21,7 +21,7 @@ impl Published for Order {
 
     /// The type is the `step` of the order's history.
     fn event(event: &order::Event) -> Option<(String, Value)> {
-        parts(&order::fact_json(&event.fact))
+        parts(&order::api::events::fact_json(&event.fact))
     }
 }
 

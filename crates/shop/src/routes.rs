@@ -12,8 +12,7 @@ use payment::routes::AuthorizationValidity;
 use quorate_http::Routes;
 
 pub fn all(gateway: &gateway::Options) -> Routes {
-    order::routes::routes()
-        .and(order::parcel_routes::routes())
+    order::api::routes()
         .and(payment::routes::routes().extension(AuthorizationValidity(gateway.authorization_validity)))
         .and(stripe::routes::routes(gateway))
         .and(stripe::reconcile::routes().extension(AuthorizationValidity(gateway.authorization_validity)))

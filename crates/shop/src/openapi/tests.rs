@@ -133,7 +133,7 @@ fn examples_of_reservations_are_bodies_that_the_routes_take() {
 fn examples_of_bodies_are_bodies_that_the_routes_take() {
     use crate::{
         AdjustStock, CreatePayment, PutStock,
-        order::body::OrderBody,
+        order::api::place::OrderBody,
         payment,
         webhooks::{CreateEndpoint, RotateSecret, SendEvents, UpdateEndpoint},
     };

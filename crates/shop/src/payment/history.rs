@@ -20,6 +20,7 @@ use std::{
 const PAGE_SIZE: usize = 1000;
 
 /// A payment after its events.
+#[derive(Default)]
 pub(crate) struct History {
     id: String,
     state: State,
@@ -42,14 +43,7 @@ struct Begun {
 
 impl History {
     pub fn new(id: &str) -> Self {
-        Self {
-            id: id.to_owned(),
-            state: State::default(),
-            operations: BTreeMap::new(),
-            shop: None,
-            has_asked_customer: false,
-            inquiries: BTreeSet::new(),
-        }
+        Self { id: id.to_owned(), ..Self::default() }
     }
 
     pub fn id(&self) -> &str {
@@ -147,7 +141,7 @@ impl History {
                 (InFlight { operation: *operation, number: *number, round: 0 }, reference)
             }
             Fact::RefundSucceeded { refund_id, reference } => {
-                (self.state.refunds.iter().find(|refund| refund.id == *refund_id)?.in_flight(), reference)
+                (self.state.refunds.find(refund_id)?.in_flight(), reference)
             }
             Fact::Refunded { reference } => (self.state.in_flight?, reference),
             _ => return None,

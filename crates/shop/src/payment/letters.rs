@@ -58,6 +58,6 @@ async fn pass(shard: &OwnedShard, cluster: &Cluster) -> Result<u64, Unavailable>
 /// A payment that cannot be read keeps its letters.
 fn is_settled_payment(shard: &OwnedShard, entity: &EntityKey) -> bool {
     let before_ms = shard.now_ms().saturating_sub(KEEP_MS);
-    let is_settled = |payment: &State| payment.all_awaited().next().is_none() && payment.updated_at_ms <= before_ms;
+    let is_settled = |payment: &State| !payment.is_waiting() && payment.updated_at_ms <= before_ms;
     &*entity.entity_type == Payment::TYPE && matches!(shard.look::<Payment, _>(&entity.id, is_settled), Ok(Some(true)))
 }

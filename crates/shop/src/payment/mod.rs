@@ -29,15 +29,19 @@
 //! can also report facts by itself ([`Report`]), such as a refund that staff made there (`outside`). An operator can settle
 //! an outcome that stays unknown.
 //!
+//! The rules that decide a command are functions over a `Step`, which collects the events and effects.
+//!
 //! Invariants: ONE-KEY-PER-CHARGE; `refunded + pending refunds ≤ captured ≤ authorized`.
 
+mod answer;
+mod apply;
 mod ask;
+mod charge;
 mod customer;
 mod dispute;
 mod expiry;
 mod follow;
 mod history;
-mod late_failure;
 pub(crate) mod letters;
 mod messages;
 mod notice;
@@ -50,55 +54,38 @@ mod repaid;
 mod report;
 mod request;
 pub(crate) mod routes;
-mod settle;
 mod state;
 mod status;
+mod step;
 mod view;
 
-pub use dispute::{DISPUTES_MAX, Dispute, DisputeStatus};
+pub use answer::QUERIES_BEFORE_NOTICE;
+pub use dispute::{DISPUTES_MAX, Dispute, DisputeStatus, Disputes};
 pub(crate) use history::History;
 pub use messages::{Ask, Charge, Command, Event, Fact, NewPayment, Rejection, Reply, Settlement};
 pub use notice::Notice;
 pub use outside::{FoundCharge, OutsideRefund};
 pub use payer::Payer;
 pub(crate) use payer::{is_confirmation_token, payment_source};
-pub use refund::{Refund, RefundStatus};
+pub use refund::{Refund, RefundStatus, Refunds};
 pub use report::Report;
 pub use request::{Amount, CreatePayment, PartOfPayment, VoidPayment};
 pub(crate) use state::{AUTHORIZATION_EXPIRED, BY_AUTHORIZATION};
 pub use state::{Extra, InFlight, State};
 pub use status::{Action, Status};
+pub use step::ATTEMPT_TIMEOUT_MS;
 pub use view::{PaymentView, RefundView};
 
-use super::{
-    gateway::{
-        messages as gateway,
-        messages::{GatewayRequest, GatewayResponse, JobResult, Operation},
-    },
-    order::{self, Order, Reversal},
-};
-use quorate_entity::{__private::RowBuffer, Codec, Context, Decision, Draft, Effect, Entity, Retry, Row, TaskOutcome};
-use std::collections::BTreeMap;
+use crate::gateway::messages::JobResult;
+use quorate_entity::{__private::RowBuffer, Codec, Context, Decision, Entity, Row, TaskOutcome};
+use step::Step;
 
-/// Number of successive unanswered queries after which the order is notified, each time.
-pub const QUERIES_BEFORE_NOTICE: u32 = 3;
-/// The wait before the first query. It doubles with each further one.
-const QUERY_WAIT_MIN_MS: u64 = 5_000;
-const QUERY_WAIT_MAX_MS: u64 = 600_000;
-const QUERY_TIMER: &str = "query";
 /// The start of every text that tells an order of an unknown outcome.
 pub(crate) const NO_OUTCOME: &str = "the gateway does not report the outcome";
 /// The start of the text that tells an order of a declined void.
 pub(crate) const VOID_DECLINED: &str = "the void was declined";
 /// The reason why the refund of a disputed charge is declined.
 pub(crate) const DISPUTED: &str = "charge_disputed";
-/// Timeout of one gateway attempt, in milliseconds.
-pub const ATTEMPT_TIMEOUT_MS: u64 = 10_000;
-/// The retries of one task: about a minute of attempts before the outcome counts as unknown.
-const RETRY: Retry =
-    Retry { attempts_max: 8, backoff_min_ms: 100, backoff_max_ms: 10_000, attempt_timeout_ms: ATTEMPT_TIMEOUT_MS };
-/// Maximum length of a stored gateway reason or task error, in bytes.
-const REASON_BYTES_MAX: usize = 200;
 /// Maximum number of partial refunds of one payment, including those that were refused. Beyond it, a payment
 /// still takes a refund of all that is left, and the refunds of its order.
 pub const REFUNDS_MAX: u16 = 100;
@@ -132,39 +119,45 @@ impl Entity for Payment {
 
     fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Self> {
         let has_format_4 = matches!(command, Command::GatewayResponded { .. } | Command::GatewayReported { .. });
-        let mut step = Step { draft: Draft::new(state), context, has_format_4 };
+        let mut step = Step::new(state, context, has_format_4);
         let own = |id: &str| !state.exists() || state.order_id.as_deref() == Some(id);
         if command.order_id().is_some_and(|id| !own(id)) {
             return Decision::reject(Rejection::OtherOrder);
         }
         match command {
-            Command::Charge(charge) => step.charge(charge, Payer::default()),
-            Command::ChargeFor(charge, payer) => step.charge(charge, payer),
-            Command::GatewayNotified { authorization, notice } => step.notified(authorization, notice),
-            Command::Reverse { order_id } => step.reverse(order_id),
-            Command::GatewayAnswered { tag, result } => step.gateway_answered(&tag, result, None),
-            Command::GatewayResponded { tag, response, shop } => step.gateway_answered(&tag, Ok(response), shop),
-            Command::GatewayReported { authorization, report, deferrals } => {
-                step.reported(authorization, report, deferrals);
+            Command::Charge(charge) => charge::charge(&mut step, charge, Payer::default()),
+            Command::ChargeFor(charge, payer) => charge::charge(&mut step, charge, payer),
+            Command::GatewayNotified { authorization, notice } => notice::notified(&mut step, authorization, notice),
+            Command::Reverse { order_id } => charge::reverse(&mut step, order_id),
+            Command::GatewayAnswered { tag, result } => answer::gateway_answered(&mut step, &tag, result, None),
+            Command::GatewayResponded { tag, response, shop } => {
+                answer::gateway_answered(&mut step, &tag, Ok(response), shop)
             }
-            Command::ConfirmationDue => step.confirmation_due(),
-            Command::Record(found) => step.record_charge(*found),
-            Command::QueryDue { round } => step.query_due(round),
-            Command::RefundQueryDue { number, round } => step.refund_query_due(number, round),
-            Command::RefundPart { order_id, refund_id, amount } => step.refund_part(order_id, refund_id, amount),
-            Command::Repaid { refund_id: Some(refund_id), amount, .. } => step.part_repaid(refund_id, amount),
-            Command::Repaid { order_id, refund_id: None, amount } => step.rest_repaid(order_id, amount),
-            Command::ExpiryDue => step.expiry_due(),
+            Command::GatewayReported { authorization, report, deferrals } => {
+                report::reported(&mut step, authorization, report, deferrals);
+            }
+            Command::ConfirmationDue => customer::confirmation_due(&mut step),
+            Command::Record(found) => outside::record_charge(&mut step, *found),
+            Command::QueryDue { round } => answer::query_due(&mut step, round),
+            Command::RefundQueryDue { number, round } => parts::refund_query_due(&mut step, number, round),
+            Command::RefundPart { order_id, refund_id, amount } => {
+                parts::refund_part(&mut step, order_id, refund_id, amount)
+            }
+            Command::Repaid { refund_id: Some(refund_id), amount, .. } => {
+                repaid::part_repaid(&mut step, refund_id, amount)
+            }
+            Command::Repaid { order_id, refund_id: None, amount } => repaid::rest_repaid(&mut step, order_id, amount),
+            Command::ExpiryDue => expiry::expiry_due(&mut step),
             Command::Redact(timeline) => return redaction::redact(state, timeline, context),
             Command::Delete => return redaction::delete(state),
             Command::Ask(ask) => {
-                return match step.ask(ask) {
-                    Ok(()) => step.draft.accept_with(|after| Reply::Payment(Box::new(after.clone()))),
+                return match ask::ask(&mut step, ask) {
+                    Ok(()) => step.into_draft().accept_with(|after| Reply::Payment(Box::new(after.clone()))),
                     Err(rejection) => Decision::reject(rejection),
                 };
             }
         }
-        step.draft.accept(Reply::Ack)
+        step.into_draft().accept(Reply::Ack)
     }
 
     fn evolve(state: &mut State, event: &Event) {
@@ -199,267 +192,4 @@ impl Entity for Payment {
             Err(error) => Command::GatewayAnswered { tag, result: Err(error) },
         })
     }
-}
-
-struct Step<'a> {
-    draft: Draft<Payment>,
-    context: &'a Context<'a>,
-    /// The command shows that every member reads format 4.
-    has_format_4: bool,
-}
-
-impl Step<'_> {
-    fn charge(&mut self, charge: Charge, payer: Payer) {
-        if self.draft.state.exists() {
-            return self.offer_recorded_charge(charge.amount);
-        }
-        self.begin(Fact::ChargeRequested(charge), payer);
-    }
-
-    /// Emits the first event of a payment, and sends its authorization.
-    fn begin(&mut self, first: Fact, payer: Payer) {
-        self.emit(first);
-        if !payer.is_empty() {
-            self.emit(Fact::PayerNamed(payer));
-        }
-        self.run_in_flight();
-    }
-
-    fn reverse(&mut self, order_id: String) {
-        if !self.draft.state.exists() {
-            self.emit(Fact::VoidedBeforeAuthorization { order_id });
-        } else if !self.draft.state.reverse_wanted {
-            self.emit(Fact::ReversalRequested);
-        }
-        match self.draft.state.in_flight {
-            // The order waits for the result now: query without waiting for the timer.
-            Some(in_flight) if self.draft.state.status == Status::Unknown => {
-                self.run(Operation::Query, in_flight);
-            }
-            _ => {
-                self.refund_undisputed_rest();
-                self.advance_reversal();
-            }
-        }
-    }
-
-    fn gateway_answered(&mut self, tag: &str, result: Result<GatewayResponse, String>, shop: Option<String>) {
-        if tag == customer::DEADLINE_TAG {
-            return self.deadline_answered(result);
-        }
-        let Some((in_flight, round)) = self.draft.state.awaited(tag) else { return };
-        // The gateway's text is stored and shown, so its length is limited.
-        let result = match result {
-            Ok(GatewayResponse::Declined { reason }) => Ok(GatewayResponse::Declined { reason: clipped(reason) }),
-            other => other.map_err(clipped),
-        };
-        let outcome = match result {
-            // A final answer for this key is valid, whichever round requested it.
-            Ok(GatewayResponse::Approved { reference }) => Ok(reference),
-            Ok(GatewayResponse::Declined { reason }) => Err(reason),
-            Ok(GatewayResponse::ActionRequired { reference, next_action }) => {
-                return self.action_required(reference, next_action, in_flight);
-            }
-            Ok(GatewayResponse::Prepared { reference }) => return self.prepared(reference, shop, in_flight),
-            Ok(GatewayResponse::Pending { reference }) => return self.pending(reference, in_flight),
-            Ok(GatewayResponse::Abandoned { reference }) => return self.abandoned(reference, in_flight),
-            // The gateway never received the operation, so sending it now under the same key cannot repeat it.
-            Ok(GatewayResponse::NotFound) if round == in_flight.round => {
-                return self.run(in_flight.operation, in_flight);
-            }
-            Err(error) if round == in_flight.round => return self.unanswered(error, in_flight),
-            Ok(GatewayResponse::NotFound) | Err(_) => return,
-        };
-        self.ended(outcome, in_flight);
-    }
-
-    /// Handles the final result of any operation: the gateway's id of it, or the reason of its refusal.
-    fn ended(&mut self, outcome: Result<String, String>, in_flight: InFlight) {
-        match self.draft.state.refund_of(in_flight).map(|refund| refund.id.clone()) {
-            Some(refund_id) => self.refund_settled(refund_id, outcome),
-            None => self.settled(outcome, in_flight),
-        }
-    }
-
-    fn unanswered(&mut self, error: String, in_flight: InFlight) {
-        match self.draft.state.refund_of(in_flight).map(|refund| refund.id.clone()) {
-            Some(refund_id) => self.refund_unanswered(refund_id, error, in_flight.number),
-            None => self.outcome_unknown(error),
-        }
-    }
-
-    fn query_due(&mut self, round: u32) {
-        let Some(in_flight) = self.draft.state.awaiting_gateway() else { return };
-        if in_flight.round == round {
-            self.run(Operation::Query, in_flight);
-        }
-    }
-
-    fn outcome_unknown(&mut self, error: String) {
-        let Some(awaited) = self.draft.state.in_flight else {
-            // The authorization still waits for the customer, even if this query failed.
-            return self.ask_again_while_the_customer_acts();
-        };
-        // A bank debit takes days. Its order must not give up because some of the queries in that time fail.
-        if awaited.operation == Operation::Authorize && self.draft.state.is_pending_at_gateway(awaited) {
-            return self.ask_again_while_pending(awaited);
-        }
-        self.emit(Fact::OutcomeUnknown { error: error.clone() });
-        let Some(InFlight { round, operation, .. }) = self.draft.state.in_flight else { return };
-        let at_ms = self.context.now_ms + query_wait_ms(round);
-        self.draft.effect(Effect::schedule::<Payment>(QUERY_TIMER, at_ms, &Command::QueryDue { round }));
-        if round.is_multiple_of(QUERIES_BEFORE_NOTICE) {
-            let reason = format!("{NO_OUTCOME} of the {operation}: {error}");
-            self.tell_order(order::Command::PaymentUnresolved { reason });
-        }
-    }
-
-    /// Handles the final result of the operation in progress.
-    fn settled(&mut self, outcome: Result<String, String>, in_flight: InFlight) {
-        let reversing = self.draft.state.reverse_wanted;
-        let (fact, answer) = match (in_flight.operation, outcome) {
-            (Operation::Authorize, Ok(reference)) if self.draft.state.capture_at_once => {
-                // It passes through the same statuses as other payments, which webhooks announce.
-                self.emit(Fact::Authorized { reference: reference.clone() });
-                self.emit(Fact::CaptureRequested);
-                (Fact::Captured { reference }, Some(order::Command::PaymentCaptured))
-            }
-            (Operation::Authorize, Ok(reference)) if self.draft.state.tail.is_capture_deferred && !reversing => {
-                self.emit(Fact::Authorized { reference });
-                self.emit(Fact::CaptureRequested);
-                return self.run_in_flight();
-            }
-            (Operation::Authorize, Ok(reference)) => (Fact::Authorized { reference }, None),
-            (Operation::Authorize, Err(reason)) => {
-                (Fact::Declined { reason: reason.clone() }, Some(order::Command::PaymentDeclined { reason }))
-            }
-            (Operation::Capture, Ok(reference)) => {
-                (Fact::Captured { reference }, Some(order::Command::PaymentCaptured))
-            }
-            (Operation::Capture, Err(reason)) => {
-                // Unlike `PaymentDeclined`, this makes the order void the authorization.
-                let answer =
-                    order::Command::PaymentUnresolved { reason: format!("the capture was declined: {reason}") };
-                (Fact::CaptureDeclined { reason }, Some(answer))
-            }
-            (Operation::Void, Ok(_)) if self.draft.state.expiring => (Fact::AuthorizationExpired, None),
-            (Operation::Void, Ok(reference)) => (Fact::Voided { reference }, None),
-            // The authorization has expired, so no money is held. That is the purpose of a void.
-            (Operation::Void, Err(reason)) if reason == AUTHORIZATION_EXPIRED => (Fact::AuthorizationExpired, None),
-            (Operation::Refund, Ok(reference)) => (Fact::Refunded { reference }, None),
-            (Operation::Void | Operation::Refund | Operation::Query, Err(reason)) => {
-                let wait_ms = self.wait_after_refusal_ms();
-                self.emit(Fact::ReversalDeclined { reason: reason.clone() });
-                self.watch_expiry(wait_ms);
-                if self.draft.state.status == Status::RequiresAction {
-                    self.ask_again_while_the_customer_acts();
-                }
-                let is_held = matches!(self.draft.state.status, Status::Authorized | Status::RequiresAction);
-                let reason = if is_held { format!("{VOID_DECLINED}: {reason}") } else { reason };
-                return self.tell_order(order::Command::PaymentUnresolved { reason });
-            }
-            (Operation::Query, Ok(_)) => return,
-        };
-        self.emit(fact);
-        self.watch_expiry(0);
-        // An order that requested a reversal needs only the result of the reversal.
-        if reversing {
-            self.advance_reversal();
-        } else if let Some(answer) = answer {
-            self.tell_order(answer);
-        }
-    }
-
-    /// Starts the requested reversal, or reports that nothing is left to reverse.
-    fn advance_reversal(&mut self) {
-        let state = &self.draft.state;
-        if state.in_flight.is_some() || state.refunds_pending() > 0 {
-            return;
-        }
-        let outcome = match state.status {
-            Status::Authorized | Status::RequiresAction => {
-                self.emit(Fact::VoidRequested);
-                return self.run_in_flight();
-            }
-            Status::Captured if state.refunded < state.captured && state.has_lost_dispute() => {
-                return self.tell_order(order::Command::PaymentUnresolved { reason: DISPUTED.to_owned() });
-            }
-            Status::Captured if state.refunded < state.captured => {
-                self.emit(Fact::RefundRequested);
-                return self.run_in_flight();
-            }
-            Status::Captured => Reversal::Refunded,
-            Status::Declined => Reversal::Declined,
-            Status::AuthorizationExpired => Reversal::AuthorizationExpired,
-            _ => Reversal::Voided,
-        };
-        self.tell_order(order::Command::PaymentReversed { outcome });
-    }
-
-    fn run_in_flight(&mut self) {
-        if let Some(in_flight) = self.draft.state.in_flight {
-            self.run(in_flight.operation, in_flight);
-        }
-    }
-
-    /// Runs `operation` (the one in progress, or a query for it) under the key of the one in progress.
-    fn run(&mut self, operation: Operation, in_flight: InFlight) {
-        self.run_as(operation, in_flight, in_flight.tag());
-    }
-
-    fn run_as(&mut self, operation: Operation, in_flight: InFlight, tag: String) {
-        let state = &self.draft.state;
-        let Some(amount) = state.amount_of(in_flight) else { return };
-        let request = GatewayRequest {
-            operation,
-            key: gateway::key(self.context.id, in_flight.operation, in_flight.number),
-            payment_method: state.payment_method.clone(),
-            amount,
-            capture: in_flight.operation == Operation::Authorize && state.capture_at_once,
-            authorization: state.authorization.clone(),
-            metadata: if operation == Operation::Authorize { gateway_metadata(state) } else { BTreeMap::new() },
-        };
-        self.draft.effect(task(&request, tag));
-    }
-
-    fn emit(&mut self, fact: Fact) {
-        self.draft.emit(Event { at_ms: self.context.now_ms, fact });
-    }
-
-    fn tell_order(&mut self, command: order::Command) {
-        if let Some(order_id) = self.draft.state.order_id.clone() {
-            self.tell(order_id, command);
-        }
-    }
-
-    fn tell(&mut self, order_id: String, command: order::Command) {
-        self.draft.effect(Effect::tell::<Order>(order_id, &command));
-    }
-}
-
-/// The gateway stores it with the charge, for people who reconcile the accounts.
-fn gateway_metadata(state: &State) -> BTreeMap<String, String> {
-    let mut metadata = state.metadata.clone();
-    if let Some(order_id) = &state.order_id {
-        metadata.insert("order_id".to_owned(), order_id.clone());
-    }
-    metadata
-}
-
-/// Truncates to [`REASON_BYTES_MAX`] bytes, or a little less to end at a character boundary.
-fn clipped(mut reason: String) -> String {
-    let end = (0..=REASON_BYTES_MAX).rev().find(|at| reason.is_char_boundary(*at));
-    reason.truncate(end.unwrap_or(0));
-    reason
-}
-
-fn query_wait_ms(round: u32) -> u64 {
-    let doublings = round.saturating_sub(1).min(20);
-    QUERY_WAIT_MIN_MS.saturating_mul(1 << doublings).min(QUERY_WAIT_MAX_MS)
-}
-
-#[expect(clippy::expect_used, reason = "a request that cannot be encoded is a defect of its type, as in Effect::tell")]
-fn task(request: &GatewayRequest, tag: String) -> Effect {
-    let payload = request.encode().expect("a gateway request must be encodable");
-    Effect::job_with_retry(gateway::HANDLER, tag, payload, RETRY)
 }

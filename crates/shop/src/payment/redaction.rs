@@ -24,7 +24,7 @@ impl Personal for Payment {
     }
 
     fn obstacle(state: &State, _: bool) -> Option<&'static str> {
-        if state.all_awaited().next().is_some() {
+        if state.is_waiting() {
             Some("the payment waits for the gateway or the customer")
         } else {
             state.is_open().then_some("the payment is authorized, and neither captured nor voided")
@@ -66,7 +66,7 @@ pub(super) fn delete(state: &State) -> Decision<Payment> {
 impl State {
     /// False while the gateway or a bank has something to decide.
     pub(crate) fn may_be_deleted(&self) -> bool {
-        let is_disputed = self.dispute().is_some_and(|dispute| dispute.status == DisputeStatus::Open);
+        let is_disputed = self.tail.disputes.foremost().is_some_and(|dispute| dispute.status == DisputeStatus::Open);
         Payment::obstacle(self, false).is_none() && !is_disputed
     }
 
@@ -75,8 +75,8 @@ impl State {
         self.metadata.clear();
         self.next_action = None;
         self.reason.iter_mut().for_each(redact_reason);
-        self.refunds.iter_mut().filter_map(|refund| refund.reason.as_mut()).for_each(redact_reason);
-        self.tail.disputes.iter_mut().for_each(|dispute| redact_reason(&mut dispute.reason));
+        self.refunds.0.iter_mut().filter_map(|refund| refund.reason.as_mut()).for_each(redact_reason);
+        self.tail.disputes.0.iter_mut().for_each(|dispute| redact_reason(&mut dispute.reason));
         self.tail.payer = Payer::default();
         self.tail.redacted_at_ms = Some(now_ms);
         self.updated_at_ms = now_ms;

@@ -1,18 +1,23 @@
-//! Partial refunds of a payment. Each has an id, an amount and a gateway key of its own.
+//! The refunds of a payment, and the money that they leave. A partial refund has an id, an amount and a gateway key of
+//! its own.
 //!
 //! A refund counts against the captured amount from the moment it is opened until the gateway refuses it.
 //! So `refunded + pending ≤ captured` holds, in whatever order the answers arrive.
 
-use super::{
-    Fact, InFlight, LAST_REFUNDS_MAX, Payment, QUERIES_BEFORE_NOTICE, REFUNDS_MAX, Rejection, State, Step,
-    query_wait_ms,
-};
-use crate::{Money, gateway::messages::Operation};
-use quorate_entity::Effect;
+use super::{Dispute, DisputeStatus, InFlight, State};
+use crate::gateway::messages::Operation;
 use serde::{Deserialize, Serialize};
+use std::ops::Deref;
 
 /// The start of the id of a refund that no order has named.
 pub(super) const OWN_ID_START: &str = "re_";
+/// The start of the id of a refund that staff have paid without the gateway.
+pub(super) const REPAID_ID_START: &str = "outside_";
+
+/// The partial refunds of a payment, oldest first.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Refunds(pub(super) Vec<Refund>);
 
 /// One refund of a part of what was captured.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,14 +71,73 @@ impl Refund {
         self.status = status;
         self.reason = reason.map(str::to_owned);
     }
+
+    /// True for a refund that the payment did not request.
+    pub(crate) fn is_outside(&self) -> bool {
+        self.number == 0
+    }
+}
+
+impl Deref for Refunds {
+    type Target = [Refund];
+
+    fn deref(&self) -> &[Refund] {
+        &self.0
+    }
+}
+
+impl Refunds {
+    /// The sum of the pending refunds, in minor units.
+    pub fn pending_amount(&self) -> i64 {
+        self.iter().filter(|refund| refund.is_pending()).map(|refund| refund.amount).sum()
+    }
+
+    pub(super) fn made_amount(&self) -> i64 {
+        self.iter().filter(|refund| refund.status == RefundStatus::Succeeded).map(|refund| refund.amount).sum()
+    }
+
+    pub(super) fn find(&self, id: &str) -> Option<&Refund> {
+        self.iter().find(|refund| refund.id == id)
+    }
+
+    pub(crate) fn outside(&self, reference: &str) -> Option<&Refund> {
+        self.iter().find(|refund| refund.is_outside() && refund.id == reference)
+    }
+
+    pub(crate) fn numbered(&self, number: u16) -> Option<&Refund> {
+        self.iter().find(|refund| refund.number == number)
+    }
+
+    pub(super) fn numbered_mut(&mut self, number: u16) -> Option<&mut Refund> {
+        self.0.iter_mut().find(|refund| refund.number == number)
+    }
+
+    /// The partial refund that `in_flight` belongs to.
+    pub(super) fn of(&self, in_flight: InFlight) -> Option<&Refund> {
+        self.numbered(in_flight.number).filter(|_| in_flight.operation == Operation::Refund)
+    }
+
+    pub(super) fn open(&mut self, id: String, amount: i64, number: u16, created_at_ms: u64) {
+        self.0.push(Refund {
+            id,
+            amount,
+            status: RefundStatus::Pending,
+            number,
+            round: 0,
+            reason: None,
+            created_at_ms,
+        });
+    }
+
+    /// Sets the status of the pending refund with this id, and returns that refund.
+    pub(super) fn settle(&mut self, id: &str, status: RefundStatus, reason: Option<&str>) -> Option<&mut Refund> {
+        let refund = self.0.iter_mut().find(|refund| refund.id == id && refund.is_pending())?;
+        refund.settle(status, reason);
+        Some(refund)
+    }
 }
 
 impl State {
-    /// The sum of the pending refunds, in minor units.
-    pub fn refunds_pending(&self) -> i64 {
-        self.refunds.iter().filter(|refund| refund.is_pending()).map(|refund| refund.amount).sum()
-    }
-
     /// Minor units that can still be refunded. Those of a lost dispute cannot.
     pub fn refundable(&self) -> i64 {
         (self.unrefunded() - self.charged_back()).max(0)
@@ -81,13 +145,27 @@ impl State {
 
     /// Minor units that were captured, and are neither refunded nor about to be.
     pub(super) fn unrefunded(&self) -> i64 {
-        self.captured - self.refunded - self.refunds_pending()
+        self.captured - self.refunded - self.refunds.pending_amount()
     }
 
-    /// The partial refund that `in_flight` belongs to.
-    pub(super) fn refund_of(&self, in_flight: InFlight) -> Option<&Refund> {
-        let own = |refund: &&Refund| refund.number == in_flight.number;
-        self.refunds.iter().find(own).filter(|_| in_flight.operation == Operation::Refund)
+    /// The minor units that the customer's bank has taken back, up to the captured amount.
+    pub(crate) fn charged_back(&self) -> i64 {
+        let lost = self.tail.disputes.0.iter().filter(|dispute| dispute.status == DisputeStatus::Lost);
+        lost.map(|dispute| self.disputed_amount(dispute)).sum::<i64>().min(self.captured)
+    }
+
+    /// A dispute without an amount in the payment's currency is about all of it.
+    fn disputed_amount(&self, dispute: &Dispute) -> i64 {
+        match (dispute.amount, self.amount) {
+            (Some(amount), Some(own)) if amount.currency() == own.currency() => amount.amount(),
+            _ => self.captured,
+        }
+    }
+
+    /// The minor units of `refunded` that the gateway has moved.
+    pub(crate) fn refunded_by_gateway(&self) -> i64 {
+        let repaid = self.refunds.iter().filter(|refund| refund.is_outside() && refund.id.starts_with(REPAID_ID_START));
+        self.refunded - repaid.map(|refund| refund.amount).sum::<i64>()
     }
 
     /// The number for the next refund's gateway key. Each refund and each refused reversal has used one number.
@@ -97,101 +175,22 @@ impl State {
         u16::try_from(used).unwrap_or(u16::MAX).saturating_add(1)
     }
 
-    pub(super) fn open_refund(&mut self, id: &str, amount: Money, at_ms: u64) {
-        let number = self.next_reversal();
-        let status = RefundStatus::Pending;
-        let refund = Refund {
-            id: id.to_owned(),
-            amount: amount.amount(),
-            status,
-            number,
-            round: 0,
-            reason: None,
-            created_at_ms: at_ms,
-        };
-        self.refunds.push(refund);
+    /// The number and the amount of each refund of a reversal that has succeeded and has not failed since.
+    pub(super) fn reversals_made(&self) -> Vec<(u16, i64)> {
+        let mut made = self.tail.reversals.clone();
+        let listed = self.refunds.made_amount() + made.iter().map(|(_, amount)| amount).sum::<i64>();
+        // A reversal leaves nothing to refund, so its number is still the next one until a refund fails late.
+        if self.refunded > listed {
+            made.push((self.next_reversal(), self.refunded - listed));
+        }
+        made
     }
 
-    pub(super) fn refund_succeeded(&mut self, id: &str) {
-        if let Some(refund) = self.refund_mut(id) {
-            refund.settle(RefundStatus::Succeeded, None);
-            self.refunded += refund.amount;
-        }
-    }
-
-    pub(super) fn refund_failed(&mut self, id: &str, reason: &str) {
-        if let Some(refund) = self.refund_mut(id) {
-            refund.settle(RefundStatus::Failed, Some(reason));
-        }
-    }
-
-    pub(super) fn refund_unknown(&mut self, id: &str, error: &str) {
-        if let Some(refund) = self.refund_mut(id) {
-            refund.settle(RefundStatus::Unknown, Some(error));
-            refund.round = refund.round.saturating_add(1);
-        }
-    }
-
-    /// The pending refund of this id.
-    fn refund_mut(&mut self, id: &str) -> Option<&mut Refund> {
-        self.refunds.iter_mut().find(|refund| refund.id == id && refund.is_pending())
-    }
-}
-
-impl Step<'_> {
-    /// Opens a refund of `amount`, or of all that is left, and sends it to the gateway. The caller has
-    /// checked that the payment's status allows a refund.
-    pub(super) fn open_refund(&mut self, refund_id: String, amount: Option<Money>) -> Result<(), Rejection> {
-        let state = &self.draft.state;
-        let left = self.part(state.refundable())?;
-        // An order limits the number of its refunds itself.
-        let may_be_last = state.order_id.is_some() || amount.is_none_or(|amount| amount == left);
-        let max = if may_be_last { LAST_REFUNDS_MAX } else { REFUNDS_MAX };
-        if state.refunds.len() >= usize::from(max) {
-            return Err(Rejection::TooManyRefunds { max });
-        }
-        let amount = self.in_own_currency(amount.unwrap_or(left))?;
-        if amount.amount() == 0 || amount.amount() > left.amount() {
-            return Err(Rejection::ExceedsCaptured { amount, left });
-        }
-        self.emit(Fact::RefundOpened { refund_id, amount });
-        if let Some(in_flight) = self.draft.state.refunds.last().map(Refund::in_flight) {
-            self.run(in_flight.operation, in_flight);
-        }
-        Ok(())
-    }
-
-    /// Records the final result of a refund.
-    pub(super) fn refund_settled(&mut self, refund_id: String, outcome: Result<String, String>) {
-        let id = refund_id.clone();
-        self.emit(match outcome {
-            Ok(reference) => Fact::RefundSucceeded { refund_id, reference },
-            Err(reason) => Fact::RefundFailed { refund_id, reason },
-        });
-        self.report_refund(&id);
-        // A reversal refunds the rest, and the rest is known only now.
-        if self.draft.state.reverse_wanted {
-            self.advance_reversal();
-        }
-    }
-
-    pub(super) fn refund_unanswered(&mut self, refund_id: String, error: String, number: u16) {
-        let id = refund_id.clone();
-        self.emit(Fact::RefundUnknown { refund_id, error });
-        let Some(refund) = self.draft.state.refunds.iter().find(|refund| refund.number == number) else { return };
-        let (round, timer) = (refund.round, refund.timer());
-        let at_ms = self.context.now_ms + query_wait_ms(round);
-        let due = super::Command::RefundQueryDue { number, round };
-        self.draft.effect(Effect::schedule::<Payment>(timer, at_ms, &due));
-        if round.is_multiple_of(QUERIES_BEFORE_NOTICE) {
-            self.report_refund(&id);
-        }
-    }
-
-    pub(super) fn refund_query_due(&mut self, number: u16, round: u32) {
-        let due = |refund: &&Refund| refund.is_pending() && (refund.number, refund.round) == (number, round);
-        if let Some(in_flight) = self.draft.state.refunds.iter().find(due).map(Refund::in_flight) {
-            self.run(Operation::Query, in_flight);
+    /// True if the refund with this number in its key has succeeded, and has not failed since.
+    pub(crate) fn has_made_refund(&self, number: u16) -> bool {
+        match self.refunds.numbered(number) {
+            Some(refund) => refund.status == RefundStatus::Succeeded && !refund.is_outside(),
+            None => self.reversals_made().iter().any(|(own, _)| *own == number),
         }
     }
 }

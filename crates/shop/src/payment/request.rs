@@ -15,25 +15,18 @@ use utoipa::ToSchema;
 const ID_CHARS_MAX: usize = 100;
 
 /// Body of `POST /v1/payments`, without the fields of a [`Payer`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[schema(example = json!({
-    "amount": {"amount": 1999, "currency": "USD"}, "payment_method": "pm_card_ok", "capture": false
-}))]
 pub struct CreatePayment {
     /// The amount to authorize.
     pub amount: Amount,
-    /// The gateway's id of the card. The sandbox gateway knows `pm_card_ok`, `pm_card_declined`,
-    /// `pm_card_timeout`, `pm_card_slow`, `pm_card_flaky`, `pm_card_3ds`.
-    #[schema(min_length = 1, max_length = 128, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
+    /// The gateway's id of the card.
     pub payment_method: String,
     /// Capture the whole amount as soon as it is authorized. Otherwise it waits to be captured or voided.
     #[serde(default)]
-    #[schema(default = false)]
     pub capture: bool,
     /// At most 20 members, and 16 KiB of keys and values.
     #[serde(default)]
-    #[schema(schema_with = metadata)]
     pub metadata: BTreeMap<String, String>,
 }
 
@@ -150,12 +143,7 @@ impl CreatePaymentBody {
 impl CreatePayment {
     /// Reports all wrong fields at once.
     pub fn validate(self, authorization_valid_ms: u64) -> Result<Ask, Vec<FieldError>> {
-        self.validate_for(Payer::default(), authorization_valid_ms)
-    }
-
-    /// Like [`Self::validate`], with what the gateway needs to know of the customer.
-    pub fn validate_for(self, payer: Payer, authorization_valid_ms: u64) -> Result<Ask, Vec<FieldError>> {
-        self.check(Checks::default(), payer, authorization_valid_ms)
+        self.check(Checks::default(), Payer::default(), authorization_valid_ms)
     }
 
     fn check(self, mut checks: Checks, payer: Payer, authorization_valid_ms: u64) -> Result<Ask, Vec<FieldError>> {
@@ -188,12 +176,6 @@ impl Amount {
     /// A payment must have an amount, so the minimum is 1.
     pub(crate) fn check(self, checks: &mut Checks) -> Option<Money> {
         let units = checks.range("amount.amount", self.amount, 1, AMOUNT_MAX);
-        match self.currency.parse::<Currency>() {
-            Ok(currency) => Money::new(units, currency).ok(),
-            Err(unknown) => {
-                checks.wrong("amount.currency", unknown.to_string());
-                None
-            }
-        }
+        checks.money("amount.currency", units, &self.currency)
     }
 }

@@ -1,6 +1,6 @@
-//! The state of a payment, and how each event changes it.
+//! The state of a payment, and the operations that it waits for.
 
-use super::{Charge, Dispute, Event, Fact, NewPayment, Payer, Refund, Status};
+use super::{Disputes, Payer, Refund, Refunds, Rejection, Status};
 use crate::{
     Money,
     gateway::messages::{NextAction, Operation},
@@ -10,7 +10,12 @@ use crate::{
 };
 use quorate_entity::{__private::RowBuffer, Row, newest_first, wire};
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, mem::take};
+use std::collections::BTreeMap;
+
+/// The gateway's reason code for an authorization that expired before it was captured.
+pub(crate) const AUTHORIZATION_EXPIRED: &str = "authorization_expired";
+/// The list of payments by the gateway's id of a prepared authorization.
+pub(crate) const BY_AUTHORIZATION: &str = "authorization";
 
 /// The state of a payment.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,7 +61,7 @@ pub struct State {
     /// True if the void in progress was started because the authorization expired.
     pub expiring: bool,
     /// Partial refunds, oldest first; at most [`super::LAST_REFUNDS_MAX`].
-    pub refunds: Vec<Refund>,
+    pub refunds: Refunds,
     /// Data that the customer needs to confirm the payment; `None` once they have.
     pub next_action: Option<NextAction>,
     /// The fields that older formats do not have. Must stay the last field.
@@ -76,7 +81,7 @@ pub struct Extra {
     /// The refunds of reversals that still stood after the last late failure: the number in the key, and the amount.
     pub reversals: Vec<(u16, i64)>,
     /// In the order of their last change; at most [`super::DISPUTES_MAX`].
-    pub disputes: Vec<Dispute>,
+    pub disputes: Disputes,
     /// A capture follows as soon as the payment is authorized.
     pub is_capture_deferred: bool,
     /// The time at which the personal data was dropped, in milliseconds since the epoch.
@@ -105,7 +110,7 @@ impl InFlight {
     }
 
     /// The round of a task of this operation; `None` if the tag belongs to another operation.
-    pub(super) fn round_of(self, tag: &str) -> Option<u32> {
+    fn round_of(self, tag: &str) -> Option<u32> {
         let (operation, round) = tag.split_once('#')?;
         let number = operation.strip_prefix(self.operation.name())?.strip_prefix('-')?;
         // `parse` also takes a sign and leading zeros, which no tag has.
@@ -114,94 +119,7 @@ impl InFlight {
     }
 }
 
-/// The gateway's reason code for an authorization that expired before it was captured.
-pub(crate) const AUTHORIZATION_EXPIRED: &str = "authorization_expired";
-/// The list of payments by the gateway's id of a prepared authorization.
-pub(crate) const BY_AUTHORIZATION: &str = "authorization";
-
 impl State {
-    pub(super) fn apply(&mut self, mut event: Event) {
-        self.updated_at_ms = event.at_ms;
-        match &mut event.fact {
-            Fact::ChargeRequested(charge) => self.begin(charge, event.at_ms),
-            Fact::Authorized { reference } => {
-                self.authorization = Some(take(reference));
-                self.settle(Status::Authorized);
-            }
-            Fact::Declined { reason } => self.settle_for(Status::Declined, reason),
-            Fact::CaptureRequested => self.begin_capture(None),
-            Fact::PartCaptureRequested { amount } => self.begin_capture(Some(amount.amount())),
-            Fact::Captured { .. } => {
-                self.captured = self.amount_of_capture();
-                self.settle(Status::Captured);
-            }
-            Fact::CaptureDeclined { reason } => self.capture_declined(reason),
-            Fact::VoidedBeforeAuthorization { order_id } => {
-                self.order_id = Some(order_id.clone());
-                self.created_at_ms = event.at_ms;
-                self.settle(Status::Voided);
-            }
-            Fact::ReversalRequested => self.reverse_wanted = true,
-            Fact::VoidRequested => self.start(Operation::Void, self.reversals_declined.saturating_add(1)),
-            Fact::RefundRequested => self.start(Operation::Refund, self.next_reversal()),
-            Fact::Voided { .. } => self.settle(Status::Voided),
-            Fact::Refunded { .. } => {
-                self.refunded = self.captured;
-                self.settle(Status::Captured);
-            }
-            Fact::ReversalDeclined { reason } => {
-                self.reversals_declined = self.reversals_declined.saturating_add(1);
-                // If the customer has just confirmed the payment, the next query finds it captured, and it is refunded.
-                self.reverse_wanted &= self.next_action.is_some();
-                self.expiring = false;
-                self.settle_for(self.status_before_reversal(), reason);
-            }
-            Fact::OutcomeUnknown { error } => {
-                self.status = Status::Unknown;
-                self.reason = Some(error.clone());
-                if let Some(in_flight) = &mut self.in_flight {
-                    in_flight.round = in_flight.round.saturating_add(1);
-                }
-            }
-            Fact::Created(payment) => self.create(payment, event.at_ms),
-            Fact::ExpiryRequested => {
-                self.expiring = true;
-                self.start(Operation::Void, self.reversals_declined.saturating_add(1));
-            }
-            Fact::AuthorizationExpired => {
-                self.expiring = false;
-                self.settle_for(Status::AuthorizationExpired, AUTHORIZATION_EXPIRED);
-            }
-            Fact::RefundOpened { refund_id, amount } => self.open_refund(refund_id, *amount, event.at_ms),
-            Fact::RefundSucceeded { refund_id, .. } => self.refund_succeeded(refund_id),
-            Fact::RefundFailed { refund_id, reason } => self.refund_failed(refund_id, reason),
-            Fact::RefundUnknown { refund_id, error } => self.refund_unknown(refund_id, error),
-            Fact::ActionRequired { reference, next_action } => {
-                self.authorization = Some(reference.clone());
-                self.next_action = Some(next_action.clone());
-                self.settle(Status::RequiresAction);
-            }
-            Fact::PayerNamed(payer) => self.tail.payer = payer.clone(),
-            Fact::AuthorizationPrepared { reference } => {
-                self.authorization = Some(reference.clone());
-                self.tail.is_prepared = true;
-            }
-            Fact::GatewayPending { operation, number, reference } => self.note_pending(*operation, *number, reference),
-            Fact::RefundFailedLate { number, reason } => self.take_refund_back(*number, reason),
-            Fact::DisputeChanged(dispute) => self.note_dispute(dispute),
-            Fact::CaptureDeferred => (self.capture_at_once, self.tail.is_capture_deferred) = (false, true),
-            Fact::Redacted { state, .. } => *self = State::clone(state),
-            // Only the history needs it.
-            Fact::KeysScoped { .. } | Fact::InquiryOpened { .. } | Fact::InquiryEscalated { .. } => {}
-            Fact::CustomerConfirmed => {
-                self.settle(Status::Authorizing);
-                self.start(Operation::Authorize, 1);
-            }
-            Fact::RefundRecorded(refund) => self.note_outside_refund(refund, event.at_ms),
-        }
-        self.prune_pending();
-    }
-
     /// The status in which the void or the reversal's refund in progress began.
     pub(super) fn status_before_reversal(&self) -> Status {
         match self.next_action {
@@ -214,9 +132,8 @@ impl State {
     /// CONSERVATION: refunds, including pending ones ≤ captured ≤ authorized.
     pub fn check(&self) -> Result<(), String> {
         let authorized = self.amount.map_or(0, |amount| amount.amount());
-        let (captured, refunded, pending) = (self.captured, self.refunded, self.refunds_pending());
-        let made = |refund: &&Refund| refund.status == super::RefundStatus::Succeeded;
-        let listed: i64 = self.refunds.iter().filter(made).map(|refund| refund.amount).sum();
+        let (captured, refunded, pending) = (self.captured, self.refunded, self.refunds.pending_amount());
+        let listed = self.refunds.made_amount();
         if !(0..=authorized).contains(&captured) {
             Err(format!("captured is {captured}, authorized {authorized}"))
         } else if refunded < 0 || refunded.saturating_add(pending) > captured {
@@ -277,10 +194,29 @@ impl State {
         self.awaiting_gateway().into_iter().chain(refunds)
     }
 
+    /// True if the gateway has any operation or partial refund to settle.
+    pub(super) fn is_waiting(&self) -> bool {
+        self.all_awaited().next().is_some()
+    }
+
+    /// True if the gateway's last answer about this operation was `Pending`.
+    pub(crate) fn is_pending_at_gateway(&self, in_flight: InFlight) -> bool {
+        self.tail.pending.contains(&(in_flight.operation, in_flight.number))
+    }
+
+    /// True while the payment rightly waits for days: the gateway is processing it, or its customer has a voucher.
+    pub(crate) fn is_slow(&self) -> bool {
+        self.has_voucher() || self.is_pending_at_gateway(InFlight::AUTHORIZATION)
+    }
+
+    pub(super) fn has_voucher(&self) -> bool {
+        self.next_action.as_ref().is_some_and(is_voucher)
+    }
+
     /// The amount of a gateway operation.
     pub(super) fn amount_of(&self, in_flight: InFlight) -> Option<Money> {
         let amount = self.amount?;
-        let units = match (in_flight.operation, self.refund_of(in_flight)) {
+        let units = match (in_flight.operation, self.refunds.of(in_flight)) {
             (Operation::Refund, Some(refund)) => refund.amount,
             (Operation::Refund, None) => self.captured - self.refunded,
             (Operation::Capture, _) => self.amount_of_capture(),
@@ -289,63 +225,29 @@ impl State {
         Money::new(units, amount.currency()).ok()
     }
 
-    fn amount_of_capture(&self) -> i64 {
+    pub(super) fn amount_of_capture(&self) -> i64 {
         self.capturing_part.or(self.amount.map(|money| money.amount())).unwrap_or(0)
     }
 
-    fn create(&mut self, payment: &NewPayment, at_ms: u64) {
-        self.status = Status::Authorizing;
-        self.amount = Some(payment.amount);
-        self.payment_method = payment.payment_method.clone();
-        self.metadata = payment.metadata.clone();
-        self.capture_at_once = payment.capture;
-        self.created_at_ms = at_ms;
-        // Count from the creation and not from the authorization: a delay on the way must not make the
-        // payment valid for longer here than at the gateway.
-        self.expires_at_ms = Some(at_ms.saturating_add(payment.authorization_valid_ms));
-        self.start(Operation::Authorize, 1);
-    }
-
-    fn begin_capture(&mut self, part: Option<i64>) {
-        self.status = Status::Capturing;
-        self.capturing_part = part;
-        self.start(Operation::Capture, self.captures_declined.saturating_add(1));
-    }
-
-    fn capture_declined(&mut self, reason: &str) {
-        self.captures_declined = self.captures_declined.saturating_add(1);
-        self.capturing_part = None;
-        let expired = reason == AUTHORIZATION_EXPIRED;
-        self.settle_for(if expired { Status::AuthorizationExpired } else { Status::Authorized }, reason);
-    }
-
-    fn begin(&mut self, charge: &mut Charge, at_ms: u64) {
-        self.status = Status::Authorizing;
-        self.order_id = Some(take(&mut charge.order_id));
-        self.amount = Some(charge.amount);
-        self.payment_method = take(&mut charge.payment_method);
-        self.capture_at_once = true;
-        self.created_at_ms = at_ms;
-        self.start(Operation::Authorize, 1);
-    }
-
-    fn start(&mut self, operation: Operation, number: u16) {
-        self.in_flight = Some(InFlight { operation, number, round: 0 });
-    }
-
-    fn settle(&mut self, status: Status) {
-        self.status = status;
-        self.in_flight = None;
-        self.reason = None;
-        if status != Status::RequiresAction {
-            self.next_action = None;
+    /// Checks that the amount is in the payment's currency.
+    pub(super) fn in_own_currency(&self, amount: Money) -> Result<Money, Rejection> {
+        match self.amount.map(|own| own.currency()) {
+            Some(currency) if currency != amount.currency() => Err(Rejection::OtherCurrency { currency }),
+            _ => Ok(amount),
         }
     }
 
-    fn settle_for(&mut self, status: Status, reason: &str) {
-        self.settle(status);
-        self.reason = Some(reason.to_owned());
+    /// `units` minor units in the payment's currency.
+    pub(super) fn part(&self, units: i64) -> Result<Money, Rejection> {
+        let currency = self.amount.ok_or(Rejection::NotFound)?.currency();
+        Money::new(units, currency).map_err(|error| Rejection::Invalid { detail: error.to_string() })
     }
+}
+
+/// True if the customer pays later and elsewhere, within a time that the gateway limits. The names are Stripe's.
+fn is_voucher(action: &NextAction) -> bool {
+    action.kind.ends_with("_display_details")
+        || ["pix_display_qr_code", "verify_with_microdeposits"].contains(&&*action.kind)
 }
 
 #[cfg(test)]

@@ -125,7 +125,7 @@ impl PaymentView {
             gateway_customer: state.tail.payer.gateway_customer.clone(),
             return_url: state.tail.payer.return_url.clone(),
             gateway_reference: state.authorization.clone().filter(|_| state.tail.is_prepared),
-            dispute: state.dispute().cloned(),
+            dispute: state.tail.disputes.foremost().cloned(),
             metadata: state.metadata.clone(),
             in_progress: state.in_flight.map(|in_flight| in_flight.operation),
             next_action: state.next_action.clone(),

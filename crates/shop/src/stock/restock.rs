@@ -36,13 +36,3 @@ pub(super) fn restock_leg(draft: &mut StockDraft<'_>, state: &State, order_id: &
         draft.events.push(Event::Returned { order_id: order_id.to_owned(), return_id: return_id.to_owned(), quantity });
     }
 }
-
-impl State {
-    pub(super) fn take_in(&mut self, return_id: &str, quantity: u32) {
-        self.levels.take_back(u64::from(quantity));
-        if self.returns.len() >= RETURNS_REMEMBERED {
-            self.returns.pop_front();
-        }
-        self.returns.push_back(return_id.to_owned());
-    }
-}

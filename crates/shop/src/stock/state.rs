@@ -1,6 +1,6 @@
 //! The state of a stock: its levels, its open reservations and its backorders.
 
-use super::{BACKORDERS_MAX, Event, Open, Owner, Queue, RESERVATIONS_MAX, Shelf, Waiting};
+use super::{BACKORDERS_MAX, Event, Open, Owner, Queue, RESERVATIONS_MAX, RETURNS_REMEMBERED, Shelf, Waiting};
 use crate::{order::Refusal, tail::Tail};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
@@ -230,6 +230,14 @@ impl State {
         self.levels = self.levels_to_set();
         self.levels.put(on_hand, backorder_limit);
         self.last_supply = self.version;
+    }
+
+    fn take_in(&mut self, return_id: &str, quantity: u32) {
+        self.levels.take_back(u64::from(quantity));
+        if self.returns.len() >= RETURNS_REMEMBERED {
+            self.returns.pop_front();
+        }
+        self.returns.push_back(return_id.to_owned());
     }
 
     fn enqueue(&mut self, owner: &Owner, quantity: u32, done: u16) {

@@ -3,7 +3,7 @@
 //! It is one more entry of [`Extras::names`], after those of the lines: a control character, with which no name can
 //! begin, and JSON. Events have the same data in ordinary fields.
 
-use crate::order::{Extras, books::Books};
+use crate::order::{Extras, model::Books};
 use std::sync::Arc;
 
 const MARK: u8 = 1;

@@ -2,7 +2,7 @@
 
 use crate::order::{
     Command, ReturnTerms,
-    input::{Cancellation, Input, Notice, OnAttention, Request},
+    saga::input::{Cancellation, Input, Notice, OnAttention, Request},
 };
 
 impl From<Command> for Input {

@@ -6,8 +6,8 @@
 use super::annex;
 use crate::{
     order::{
-        Details, Ending, Extras, OrderState, PaymentTrack, Reservation, Shipping, Status, StockTrack,
-        attention::{Attention, Hold},
+        Attention, Details, Ending, Extras, OrderState, PaymentTrack, Reservation, Shipping, Status, StockTrack,
+        model::Hold,
     },
     tail::Tail,
 };

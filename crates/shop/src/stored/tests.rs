@@ -2,8 +2,9 @@ use super::texts::CONFLICTS;
 use crate::{
     Money, Order,
     order::{
-        Command, Ending, Fact, OrderState, Reason, Rejection, Status, attention::Hold, body::OrderBody,
-        conflict::Conflict,
+        Command, Ending, Fact, OrderState, Reason, Rejection, Status,
+        api::place::OrderBody,
+        model::{Conflict, Hold},
     },
 };
 use quorate_entity::{Codec, Context, Decision, Entity};

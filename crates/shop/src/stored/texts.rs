@@ -4,9 +4,8 @@
 
 use crate::{
     order::{
-        Rejection,
-        attention::{Attention, Cause, Hold, REFUNDED},
-        conflict::Conflict,
+        Attention, Rejection,
+        model::{Cause, Conflict, Hold, REFUNDED},
     },
     payment,
 };

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     Order, Reservation, Stock,
-    order::{Command, LINES_MAX, Status, terms::Terms},
+    order::{Command, LINES_MAX, Status, model::Terms},
     reservation::{self, NewReservation},
     stock::{self, Leg, batch::Batch, steps::TENTATIVE_MAX},
 };

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     Order, Reservation, Stock,
-    order::{self, Refusal, batching::in_way},
+    order::{self, Refusal, api::batching::in_way},
     reservation::{Command, Fact, NewReservation, Rejection, Status},
     stock::{Leg, Owner, batch::Way},
 };

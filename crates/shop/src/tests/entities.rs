@@ -254,7 +254,7 @@ proptest! {
     ) {
         let kept = tell_all::<Payment>("pay_1", commands);
         let state = kept.state;
-        prop_assert!(state.refunded + state.refunds_pending() <= state.captured && state.captured <= 500);
+        prop_assert!(state.refunded + state.refunds.pending_amount() <= state.captured && state.captured <= 500);
         let settled = matches!(state.status, payment::Status::Declined | payment::Status::Voided);
         prop_assert!(!settled || state.in_flight.is_none());
         let keys: BTreeSet<_> = state.refunds.iter().map(|refund| refund.number).collect();

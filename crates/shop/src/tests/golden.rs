@@ -80,7 +80,7 @@ fn order_events() -> Vec<crate::order::Event> {
         payer: payment::Payer { gateway_customer: Some("cus_9".into()), return_url: None },
     };
     let placed_with = Fact::PlacedWith(Arc::new(details.clone()), Arc::new(extras));
-    let terms = order::terms::Terms {
+    let terms = order::model::Terms {
         is_batched: true,
         is_external: true,
         reservation: Some("res_1".into()),

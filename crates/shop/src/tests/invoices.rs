@@ -11,9 +11,9 @@ use crate::{
     Order, OrderView, Payment, Stock,
     order::{
         Command, OrderState, Rejection,
-        body::OrderBody,
-        conflict::Conflict,
-        external::{CREDITS_MAX, PAYMENTS_MAX, UNDONE_MAX},
+        api::place::OrderBody,
+        model::Conflict,
+        saga::invoice::{CREDITS_MAX, PAYMENTS_MAX, UNDONE_MAX},
     },
     timeline::Timeline,
     webhooks::events::apply,

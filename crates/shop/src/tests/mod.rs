@@ -34,7 +34,7 @@ mod world;
 
 use super::order::{
     Command, NewOrder,
-    body::{ItemBody, OrderBody},
+    api::place::{ItemBody, OrderBody},
 };
 use serde_json::json;
 

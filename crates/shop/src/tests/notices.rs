@@ -150,14 +150,14 @@ fn disputes_only_move_forward_and_their_number_is_bounded() {
     let mut dispute = |id: usize, status| {
         let dispute = Dispute { id: format!("dp_{id}"), status, reason: "fraudulent".into(), amount: None };
         notify(&mut world, Notice::Disputed(dispute));
-        state(&world).dispute().map(|shown| (shown.id.clone(), shown.status))
+        state(&world).tail.disputes.foremost().map(|shown| (shown.id.clone(), shown.status))
     };
     assert_eq!(dispute(0, DisputeStatus::Lost), Some(("dp_0".into(), DisputeStatus::Lost)));
     assert_eq!(dispute(0, DisputeStatus::Open), Some(("dp_0".into(), DisputeStatus::Lost)));
     assert_eq!(dispute(1, DisputeStatus::Won), Some(("dp_0".into(), DisputeStatus::Lost)));
     assert_eq!(dispute(0, DisputeStatus::Won), Some(("dp_0".into(), DisputeStatus::Won)));
     (2..20).for_each(|id| _ = dispute(id, DisputeStatus::Open));
-    assert_eq!(state(&world).tail.disputes.len(), crate::payment::DISPUTES_MAX);
+    assert_eq!(state(&world).tail.disputes.0.len(), crate::payment::DISPUTES_MAX);
 }
 
 #[test]

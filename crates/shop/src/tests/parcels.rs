@@ -10,7 +10,7 @@ use crate::{
     fields::METADATA_BYTES_MAX,
     order::{
         self, Action, Adjustment, AdjustmentKind, FULFILLMENTS_MAX, FulfillmentStatus, Order, ParcelItem, PaymentTrack,
-        RETURNS_MAX, Refund, RefundOutcome, Rejection, Reply, Status, staff_requests::ReturnBody,
+        RETURNS_MAX, Refund, RefundOutcome, Rejection, Reply, Status, api::returns::ReturnBody,
     },
     payment::{self, Payment, RefundStatus},
     stock::{self, Leg, RETURNS_REMEMBERED, Restock, Stock},
@@ -22,9 +22,9 @@ use std::collections::BTreeSet;
 /// is never compensated. Checked on every event of every order in a world.
 pub fn check(state: &order::OrderState) {
     let shipping = &state.shipping;
-    for (at, leg) in state.reservations.iter().enumerate() {
-        let (sent, back) = (shipping.fulfilled(at), shipping.returned(at));
-        let sent_or_not = sent + shipping.cancelled(at);
+    for (leg, count) in state.reservations.iter().zip(state.counts()) {
+        let (sent, back) = (count.shipped, count.returned);
+        let sent_or_not = sent + count.cancelled;
         assert!(back <= sent && sent_or_not <= leg.quantity, "{back} back, {sent} sent, {} ordered", leg.quantity);
     }
     let total = state.details.as_ref().map_or(0, |details| details.total.amount());

@@ -272,7 +272,7 @@ fn refunds_in_parts_have_keys_of_their_own_and_end_at_what_was_captured() {
     let mut world = captured();
     refund(&mut world, 300).expect("captured");
     refund(&mut world, 200).expect("the first is still pending");
-    assert_eq!(state(&world).refunds_pending(), 500);
+    assert_eq!(state(&world).refunds.pending_amount(), 500);
     world.settle(Mood::Approve);
     refund(&mut world, None).expect("what is left");
     world.settle(Mood::Approve);

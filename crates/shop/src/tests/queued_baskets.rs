@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     Order, Reservation,
-    order::{ReservationStatus, Status, batching::in_way},
+    order::{ReservationStatus, Status, api::batching::in_way},
     reservation::{self, NewReservation},
     stock::{self, Leg, batch::Way},
 };

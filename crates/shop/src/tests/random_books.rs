@@ -84,7 +84,11 @@ fn take(shop: &mut Shop, step: Step) {
         Step::Deliver(..) | Step::Webhook(..) | Step::WebhookLost(_) | Step::Refund(..) => {}
     }
     let order = shop.world.order(ORDER);
-    assert_eq!(order.status == Status::NeedsAttention, !order.resolutions().is_empty(), "no way out: {order:?}");
+    assert_eq!(
+        order.status == Status::NeedsAttention,
+        !crate::order::Resolution::possible(order).is_empty(),
+        "no way out: {order:?}"
+    );
 }
 
 /// Stripe decides all that is open, and the shop ends what it has begun. No webhook arrives.
@@ -106,7 +110,7 @@ fn check_agreement(shop: &mut Shop, repaid: i64) -> Result<(), TestCaseError> {
     prop_assert_eq!(shop.reconcile(), [""; 0]);
     let (order, payment) = (shop.order(), shop.payment());
     let refunded = shop.refunded() + repaid;
-    prop_assert_eq!((payment.captured, payment.refunded, payment.refunds_pending()), (shop.paid(), refunded, 0));
+    prop_assert_eq!((payment.captured, payment.refunded, payment.refunds.pending_amount()), (shop.paid(), refunded, 0));
     prop_assert_eq!(order.refunded.amount(), refunded);
     let left = (shop.paid() - refunded - shop.charged_back()).max(0);
     prop_assert_eq!(payment.refundable(), left);

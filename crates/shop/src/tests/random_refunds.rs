@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     Order,
-    order::{Resolution, Status, body::OrderBody},
+    order::{Resolution, Status, api::place::OrderBody},
     stock::sku,
 };
 use proptest::{collection::vec, prelude::*, sample::Index, test_runner::RngSeed};
@@ -64,7 +64,7 @@ fn close_books(world: &mut World) -> Result<(), TestCaseError> {
     world.run_to_the_end();
     // The retry can refund the last money, which holds an order with units left to ship.
     for action in [Resolution::Retry, Resolution::Acknowledge] {
-        if world.order("ord_1").resolutions().contains(&action) {
+        if Resolution::possible(world.order("ord_1")).contains(&action) {
             world.ask::<Order>("ord_1", &command("resolve", json!({"action": action}))).expect("the order offers it");
             world.run_to_the_end();
         }

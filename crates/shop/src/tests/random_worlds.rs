@@ -5,7 +5,7 @@
 use super::{gateway::Mood, new_order, sagas, world::World};
 use crate::{
     gateway::messages::{GatewayRequest, Operation},
-    order::{self, NewOrder, Order, Status, terms::Terms},
+    order::{self, NewOrder, Order, Status, model::Terms},
     reservation::{self, NewReservation, Reservation},
     stock::{self, Leg, Setting, Supply, Units},
 };

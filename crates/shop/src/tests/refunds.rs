@@ -5,8 +5,12 @@ use crate::{
     Order, OrderView, RefundOrder, Stock,
     order::{
         Command, FulfillOrder, RETURNS_MAX, Rejection, Status,
-        body::OrderBody,
-        staff_requests::{CancelBody, CreditOrder, RecordPayment, ResolveOrder, ReturnBody},
+        api::{
+            cancel::{CancelBody, ResolveOrder},
+            invoice::{CreditOrder, RecordPayment},
+            place::OrderBody,
+            returns::ReturnBody,
+        },
     },
     stock::{self, Setting, Supply, Units, sku},
 };

@@ -91,7 +91,7 @@ fn a_refund_raced_with_a_second_refund_stays_within_the_capture() {
     world.ask::<Payment>("pay_1", &part("b", 300)).expect("answered by a command");
     world.ask::<Payment>("pay_1", &part("c", 200)).expect("opened");
     let payment = world.payment_of("ord_1");
-    assert_eq!((payment.refunds_pending(), payment.refundable()), (500, 0));
+    assert_eq!((payment.refunds.pending_amount(), payment.refundable()), (500, 0));
     world.settle(Mood::Approve);
     assert_eq!(world.balance("ord_1").refunded, 500);
     let made: Vec<_> = world.payment_of("ord_1").refunds.iter().map(|refund| (&*refund.id, refund.status)).collect();

@@ -5,7 +5,10 @@ use crate::{
     AdjustStock, PutStock,
     fields::FieldError,
     money::AMOUNT_MAX,
-    order::{self, RESERVATION_TTL_MS, body::OrderBody, staff_requests::CancelBody},
+    order::{
+        self, RESERVATION_TTL_MS,
+        api::{cancel::CancelBody, place::OrderBody},
+    },
     stock::{Command, ON_HAND_MAX},
 };
 

@@ -15,7 +15,7 @@ use crate::{
             records::{self, Refund, Source},
         },
     },
-    order::{self, Rejection, body::OrderBody},
+    order::{self, Rejection, api::place::OrderBody},
     payment::{self, History, Report},
     webhooks::events::apply,
 };

@@ -144,14 +144,14 @@ impl World {
         for (id, state) in self.kit.states::<Order>() {
             self.order_verdict(id, state)?;
             let stocked = state.stocked().len();
-            for (at, leg) in state.reservations[..stocked].iter().enumerate() {
+            for (at, (leg, count)) in state.reservations[..stocked].iter().zip(state.counts()).enumerate() {
                 let sku = stock::sku::entity_id(&leg.sku);
                 let restocked =
                     state.shipping.returns.iter().filter(|back| back.restocked).flat_map(|back| &back.lines);
                 let back: u32 = restocked.filter(|line| usize::from(line.leg) == at).map(|line| line.quantity).sum();
                 // Units that were cancelled before the whole order was stay in `committed` and `returned`.
                 let is_sold = leg.status == order::ReservationStatus::Committed;
-                let sold = if is_sold { leg.quantity } else { state.shipping.cancelled(at) };
+                let sold = if is_sold { leg.quantity } else { count.cancelled };
                 *taken.entry(sku.clone()).or_default() += u64::from(sold);
                 *returned.entry(sku).or_default() += u64::from(back);
             }
@@ -186,7 +186,7 @@ impl World {
     fn payment_verdicts(&self) -> Result<(), String> {
         use payment::Status::{Authorized, Captured};
         for (id, state) in self.kit.states::<Payment>() {
-            let under_way = state.in_flight.is_some() || state.refunds_pending() > 0;
+            let under_way = state.in_flight.is_some() || state.refunds.pending_amount() > 0;
             ensure(!under_way, || format!("{id} never ended: {state:?}"))?;
             let amount = state.amount.map_or(0, |amount| amount.amount());
             let held = if state.status == Authorized { amount } else { 0 };
@@ -234,7 +234,7 @@ fn check_order(before: &order::OrderState, event: &order::Event, after: &order::
     };
     // A cancellation with a fee does not unwind the order, and a refund can interrupt it like any paid order.
     let has_fee = after.ending.is_none()
-        && (0..after.reservations.len()).all(|at| after.shipping.cancelled(at) == after.reservations[at].quantity);
+        && after.reservations.iter().zip(after.counts()).all(|(leg, count)| count.cancelled == leg.quantity);
     let is_allowed = is_allowed || has_fee && matches!(to, order::Status::Cancelled | order::Status::NeedsAttention);
     assert!(from == to || is_allowed, "no transition from {from} to {to}");
     super::parcels::check(after);
@@ -256,7 +256,7 @@ fn check_payment(before: &payment::State, _: &payment::Event, after: &payment::S
     let (from, to) = (before.status, after.status);
     assert!(from == to || from.may_become(to), "no transition from {from} to {to}");
     let authorized = after.amount.map_or(0, |amount| amount.amount());
-    let refunds = after.refunded + after.refunds_pending();
+    let refunds = after.refunded + after.refunds.pending_amount();
     assert!(refunds <= after.captured && after.captured <= authorized, "{after:?}");
     check_laws::<Payment>(after);
 }

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
     use crate::{
         Order,
-        order::{self, body::OrderBody},
+        order::{self, api::place::OrderBody},
         webhooks::{
             COPY_VALID,
             endpoints::{Command, Endpoints, Settings, State, What},

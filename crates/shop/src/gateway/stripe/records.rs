@@ -66,7 +66,7 @@ impl Refund {
     /// The report that the payment needs about this refund; `None` if it agrees with Stripe already.
     pub fn report(&self, history: &History, source: Source) -> Option<Report> {
         let state = history.state();
-        if let Some(known) = state.outside_refund(&self.id) {
+        if let Some(known) = state.refunds.outside(&self.id) {
             let amount = Money::new(known.amount, state.amount?.currency()).ok()?;
             let has_failed = known.status == RefundStatus::Succeeded && self.failure.is_some();
             return has_failed.then(|| self.as_outside(history, amount));
@@ -114,7 +114,9 @@ pub fn dispute(object: &Value) -> Option<Dispute> {
 pub fn inquiry_report(object: &Value, history: &History) -> Option<Report> {
     let dispute = dispute(object)?;
     match object["status"].as_str()? {
-        "warning_needs_response" | "warning_under_review" if history.state().dispute_status(&dispute.id).is_none() => {
+        "warning_needs_response" | "warning_under_review"
+            if history.state().tail.disputes.status(&dispute.id).is_none() =>
+        {
             Some(Report::Inquiry(dispute))
         }
         "needs_response" | "under_review" if history.is_inquiry(&dispute.id) => Some(Report::Escalation(dispute)),

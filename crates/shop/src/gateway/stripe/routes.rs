@@ -176,7 +176,7 @@ async fn dispute_report(
         return Ok(report);
     }
     let payment = history.state();
-    let is_doubtful = payment.knows_dispute(&dispute, false) && !payment.knows_dispute(&dispute, true);
+    let is_doubtful = payment.tail.disputes.knows(&dispute, false) && !payment.tail.disputes.knows(&dispute, true);
     let mut current = None;
     if is_doubtful && let Some(stripe) = super::shared(cluster) {
         match stripe.api.try_get(format!("{DISPUTES}/{}", escaped(&dispute.id))).await.map_err(unreadable)? {

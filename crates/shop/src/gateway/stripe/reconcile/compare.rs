@@ -78,7 +78,9 @@ pub fn refund(history: &History, refund: &Refund) -> Option<Finding> {
 /// Compares a payment and its order with one of the intent's disputes.
 pub fn dispute(payment: &State, order: Option<&order::OrderState>, dispute: &Dispute) -> Option<Finding> {
     let lacks_loss = |order: &order::OrderState| order.is_charged() && order.charged_back() != payment.charged_back();
-    if payment.knows_dispute(dispute, true) && !(payment.has_lost_dispute() && order.is_some_and(lacks_loss)) {
+    if payment.tail.disputes.knows(dispute, true)
+        && !(payment.tail.disputes.has_lost() && order.is_some_and(lacks_loss))
+    {
         return None;
     }
     let status = match dispute.status {
@@ -135,7 +137,7 @@ fn captured_agrees(payment: &State, intent: &Value) -> bool {
 
 /// True if the job of this operation has not ended yet.
 fn is_on_its_way(payment: &State, operation: InFlight) -> bool {
-    let own = |number| payment.refunds.iter().find(|refund| refund.number == number);
+    let own = |number| payment.refunds.numbered(number);
     let is_sent = match own(operation.number).filter(|_| operation.operation == Operation::Refund) {
         Some(refund) => refund.status == RefundStatus::Pending,
         None => payment.in_flight.is_some() && payment.status != Status::Unknown,

@@ -165,7 +165,7 @@ impl Run<'_> {
         let obstacle = match (payment_of(self.cluster, &reference, hint.as_deref()).await?, found) {
             (Some(id), _) => {
                 let payment = self.state(&id).await?;
-                self.missing_order(payment.order_id.as_deref().filter(|_| !payment.has_lost_dispute())).await?
+                self.missing_order(payment.order_id.as_deref().filter(|_| !payment.tail.disputes.has_lost())).await?
             }
             (None, Some((id, _))) if self.state(&id).await?.exists() => {
                 Some("its payment has another intent, so the customer may have paid twice")
@@ -242,7 +242,8 @@ impl Run<'_> {
         }
         let order = self.order(history.state().order_id.as_deref()).await?;
         let Some(finding) = compare::dispute(history.state(), order.as_ref(), &dispute) else { return Ok(Vec::new()) };
-        self.record(&history, intent, finding, &|after: &History| after.state().knows_dispute(&dispute, true)).await
+        self.record(&history, intent, finding, &|after: &History| after.state().tail.disputes.knows(&dispute, true))
+            .await
     }
 
     /// Sends the report of a finding, and checks that the payment has taken it.

@@ -1,0 +1,130 @@
+//! `/v1/orders/{id}/cancel` and `/resolve`.
+
+use super::{
+    fulfill::{ParcelLine, check_lines},
+    returns::{ChosenRefund, REASON_CHARS_MAX},
+    view::OrderView,
+    write::change_or_preview,
+};
+use crate::{
+    FieldError,
+    dry_run::DryRun,
+    fields::Checks,
+    openapi::{ProblemResponse, SettleHeaders},
+    order::model::{Command, REQUESTED, Resolution},
+};
+use axum::{extract::Path, response::Response};
+use quorate_http::{
+    Routes,
+    change::{Change, OptionalChange},
+    problem::Problem,
+    routes,
+};
+use quorate_runtime::__private::Feature;
+use serde::Deserialize;
+use utoipa::ToSchema;
+
+pub(super) fn routes() -> Routes {
+    routes![cancel, resolve]
+}
+
+/// Cancel an order, or what was not shipped of it: its stock and money are returned.
+///
+/// With `items`, only these units of a confirmed order are cancelled. A cancel of a whole order that needs attention
+/// gets 409: use `…/resolve`, or send `"strict": true` to cancel it nevertheless.
+#[utoipa::path(
+    post, operation_id = "cancel_order", path = "/v1/orders/{id}/cancel", tag = "orders",
+    params(("id" = String, Path), DryRun, SettleHeaders),
+    request_body(content = Option<CancelBody>, example = json!({"reason": "changed my mind"})),
+    responses(
+        (status = 200, description = "The order, on its way back", body = OrderView),
+        (status = 409, response = ProblemResponse),
+    )
+)]
+async fn cancel(
+    Path(id): Path<String>,
+    dry_run: DryRun,
+    OptionalChange(order): OptionalChange<CancelBody>,
+) -> Result<Response, Problem> {
+    change_or_preview(id, dry_run, order, CancelBody::validate).await
+}
+
+/// Resolve an order that needs attention, with one of its `actions`.
+///
+/// `retry` asks the gateway again for the money that the customer is owed, and `refunded_outside` records that you have
+/// paid it in another way. `acknowledge` lets the order be shipped in spite of an open dispute or a full refund. `close`
+/// cancels the unshipped units of an order whose money has gone back.
+#[utoipa::path(
+    post, operation_id = "resolve_order", path = "/v1/orders/{id}/resolve", tag = "orders",
+    params(("id" = String, Path), DryRun, SettleHeaders),
+    request_body = ResolveOrder,
+    responses(
+        (status = 200, description = "The order after it", body = OrderView),
+        (status = 409, response = ProblemResponse),
+    )
+)]
+async fn resolve(Path(id): Path<String>, dry_run: DryRun, order: Change<ResolveOrder>) -> Result<Response, Problem> {
+    let can_record = order.api.cluster.supports(Feature::AcknowledgedRefunds);
+    let command = move |body: ResolveOrder| match body.validate()? {
+        Command::Resolve(Resolution::Acknowledge) if can_record => Ok(Command::Acknowledge),
+        command => Ok(command),
+    };
+    change_or_preview(id, dry_run, order, command).await
+}
+
+/// Body of `POST /v1/orders/{id}/cancel`; it may be empty.
+#[derive(Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = CancelOrder)]
+pub(crate) struct CancelBody {
+    /// Units of a paid order that will not be shipped. If absent, everything that is not shipped.
+    #[serde(default)]
+    #[schema(min_items = 1, max_items = 1500)]
+    items: Option<Vec<ParcelLine>>,
+    /// The reason for the cancellation, as free text. If absent, `requested`.
+    #[serde(default)]
+    #[schema(min_length = 1, max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
+    reason: Option<String>,
+    /// `false` writes the units off, for example because they are broken. Such a request is always strict.
+    #[serde(default)]
+    restock: Option<bool>,
+    /// `true` cancels a whole order even if it needs attention. Without it, such an order responds with 409.
+    #[serde(default)]
+    strict: Option<bool>,
+    /// The whole refund, in place of the computed one. It may be 0. Such a request is always strict.
+    #[serde(default)]
+    refund: Option<ChosenRefund>,
+}
+
+/// Body of `POST /v1/orders/{id}/resolve`.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(example = json!({"action": "refunded_outside"}))]
+pub(crate) struct ResolveOrder {
+    /// One of the order's `actions`.
+    #[schema(inline)]
+    action: Resolution,
+}
+
+impl CancelBody {
+    pub fn validate(self) -> Result<Command, Vec<FieldError>> {
+        let mut checks = Checks::default();
+        let items = check_lines(&mut checks, self.items);
+        let reason = self.reason.inspect(|reason| checks.text("reason", reason, REASON_CHARS_MAX));
+        let reason = reason.unwrap_or_else(|| REQUESTED.to_owned());
+        let restock = self.restock != Some(false);
+        let is_strict = self.strict == Some(true) || !restock;
+        let command = match self.refund.and_then(|refund| refund.check(&mut checks)) {
+            Some(refund) => Command::CancelFor { items, reason, restock, refund },
+            None if is_strict => Command::CancelWith { items, reason, restock, strict: true },
+            None => Command::CancelItems { items, reason },
+        };
+        checks.finish(command)
+    }
+}
+
+impl ResolveOrder {
+    pub fn validate(self) -> Result<Command, Vec<FieldError>> {
+        Ok(Command::Resolve(self.action))
+    }
+}

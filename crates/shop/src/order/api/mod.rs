@@ -1,0 +1,26 @@
+//! `/v1/orders`. The route of an action and its body are in one file.
+
+pub(crate) mod batching;
+pub(crate) mod cancel;
+pub(crate) mod events;
+pub(super) mod fulfill;
+pub(crate) mod invoice;
+pub(crate) mod place;
+mod read;
+pub(crate) mod returns;
+mod stream;
+pub(super) mod update;
+pub(super) mod view;
+mod write;
+
+use quorate_http::Routes;
+
+pub(crate) fn routes() -> Routes {
+    place::routes()
+        .and(cancel::routes())
+        .and(update::routes())
+        .and(read::routes())
+        .and(invoice::routes())
+        .and(fulfill::routes())
+        .and(returns::routes())
+}
