@@ -19,8 +19,8 @@
 //! The stocks hold an order's units until it commits or undoes them. So no stock can refuse the commit of a paid
 //! order, and the order needs no answer to it.
 //!
-//! Imports point downwards: `api` has the routes and the views, `saga` has the rules that decide commands, and `model` has
-//! the state and the messages.
+//! Imports point downwards: `api` has the routes and the views, `saga` has the rules that decide commands, and `model`
+//! has the state and the messages.
 //!
 //! Invariants: the status changes only as [`Status::allowed`] permits, except by corrections and by a cancellation with a
 //! fee; an order ends only when no stock is reserved and no money is held for it, or when all of both is taken; per SKU

@@ -1,5 +1,5 @@
-//! Client requests for a standalone payment: create, capture, void, refund. An operator can also settle an operation whose
-//! outcome the gateway does not report.
+//! Client requests for a standalone payment: create, capture, void, refund. An operator can also settle an operation
+//! whose outcome the gateway does not report.
 
 use super::{
     Action, Ask, Fact, ID_BYTES_MAX, NewPayment, Payer, Refund, RefundStatus, Rejection, Settlement, State, Status,

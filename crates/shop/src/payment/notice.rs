@@ -121,8 +121,8 @@ fn refund_ended(step: &mut Step, authorization: String, number: u16, outcome: Re
     }
 }
 
-/// A refund has failed after it had succeeded: the customer's bank has sent the money back. Its amount leaves `refunded`
-/// and can be refunded again, under a key that was never used.
+/// A refund has failed after it had succeeded: the customer's bank has sent the money back. Its amount leaves
+/// `refunded` and can be refunded again, under a key that was never used.
 fn refund_failed_late(step: &mut Step, authorization: String, number: u16, reason: String) {
     let state = step.state();
     if !state.has_made_refund(number) {

@@ -1,7 +1,7 @@
 //! Opens partial refunds, and follows them to their result.
 //!
-//! An order requests one per return, under an id that it chooses. It can repeat the request. A refund is opened once per
-//! id, and its result is reported again.
+//! An order requests one per return, under an id that it chooses. It can repeat the request. A refund is opened once
+//! per id, and its result is reported again.
 
 use super::{
     Command, Fact, LAST_REFUNDS_MAX, NO_OUTCOME, REFUNDS_MAX, Refund, RefundStatus, Rejection, Status, Step,

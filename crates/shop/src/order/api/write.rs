@@ -27,7 +27,7 @@ use serde_json::json;
 pub(super) const ROUTE: &str = "/v1/orders";
 
 /// Changes an order that exists.
-pub(crate) async fn change<T>(
+pub(super) async fn change<T>(
     id: String,
     change: Change<T>,
     command: impl FnOnce(T) -> Result<Command, Vec<FieldError>>,

@@ -1,5 +1,5 @@
-//! The reasons why an order needs attention, and the ways out. Each way has one meaning, and an order that needs attention
-//! has at least one.
+//! The reasons why an order needs attention, and the ways out. Each way has one meaning, and an order that needs
+//! attention has at least one.
 
 use super::{OrderState, Refund, Status};
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,5 @@
-//! An order as it is placed. [`Extras`] and [`Terms`] have the optional parts, because the bytes of [`Details`] are those
-//! of format 2.
+//! An order as it is placed. [`Extras`] and [`Terms`] have the optional parts, because the bytes of [`Details`] are
+//! those of format 2.
 
 use super::{Adjustment, Contact, Shares, amounts, number};
 use crate::{Currency, Money, money::AMOUNT_MAX, payment::Payer};

@@ -1,5 +1,5 @@
-//! The books of an order: its terms, the receipts and credits of an invoice, and the sums that its shipments and refunds
-//! do not show.
+//! The books of an order: its terms, the receipts and credits of an invoice, and the sums that its shipments and
+//! refunds do not show.
 
 use super::{Terms, ids::index_of};
 use crate::Money;

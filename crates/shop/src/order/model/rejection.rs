@@ -1,4 +1,5 @@
-//! The reasons why an order refuses a command. Rejections are stored: append variants and fields, and never reorder them.
+//! The reasons why an order refuses a command. Rejections are stored: append variants and fields, and never reorder
+//! them.
 
 use super::{Action, Status};
 use crate::Money;

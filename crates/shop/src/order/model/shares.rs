@@ -82,7 +82,7 @@ impl<'a> Shares<'a> {
     }
 
     /// What was paid for these units, in minor units.
-    pub fn paid_for(&self, back: &[Back<'_>]) -> i64 {
+    fn paid_for(&self, back: &[Back<'_>]) -> i64 {
         if self.skus.is_empty() {
             return self.goods.paid_for(back.iter().map(|back| back.price).sum(), back.iter().all(|back| back.is_all));
         }

@@ -50,7 +50,7 @@ pub(super) fn credit(saga: &mut Saga, amount: Money, reason: Option<String>) -> 
     Ok(())
 }
 
-/// Leaves the account as if the payment had never been recorded: refunds that are still owed lower the debt instead.
+/// Leaves the balance as if the payment had never been recorded: refunds that are still owed lower the debt instead.
 pub(super) fn undo_payment(saga: &mut Saga, payment_id: String) -> Result<(), Rejection> {
     let state = saga.state();
     let found = state.books().receipts().find(|(at, _)| receipt_id(saga.id, *at) == payment_id);

@@ -1,8 +1,8 @@
 //! The entity, and the rules that decide its commands. Each file has the rules of one action.
 //!
-//! A rule is a function over a `Saga`. It checks that its track waits for the answer, records the fact, and requests the
-//! next step. Late and repeated answers change nothing. `compensate` runs after every command. It advances an order that
-//! is being unwound as far as the settled tracks allow.
+//! A rule is a function over a `Saga`. It checks that its track waits for the answer, records the fact, and requests
+//! the next step. Late and repeated answers change nothing. `compensate` runs after every command. It advances an order
+//! that is being unwound as far as the settled tracks allow.
 
 mod cancel;
 mod charge;
