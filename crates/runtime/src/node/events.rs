@@ -21,9 +21,12 @@ mod tests;
 mod watch;
 
 pub use feed::{EVENTS_KEPT, Feed, STANDING_MAX};
-pub(super) use watch::{follow_leader, follow_members};
+pub(super) use watch::follow_leader;
 
-use super::{audit::Finding, faults::FaultStatus, types::MemberStatus};
+use super::{
+    audit::Finding,
+    types::{MemberStatus, faults::FaultStatus},
+};
 use quorate_entity::{NodeId, ShardId};
 use serde::Serialize;
 use std::{fmt, str::FromStr};

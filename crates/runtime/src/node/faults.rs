@@ -4,7 +4,12 @@
 //! --allow-faults`) accepts faults. Each fault ends by itself after a bounded time, and with the process. Its
 //! beginning and its end are logged.
 
-use super::{Node, events};
+pub use super::types::faults::{FaultDirection, FaultKind, FaultPath, FaultStatus};
+
+use super::{
+    events::{Fault, Feed},
+    parts::KnownView,
+};
 use crate::{clock::ClockHand, request::Idempotency};
 use parking_lot::Mutex;
 use quorate_net::{
@@ -12,10 +17,9 @@ use quorate_net::{
     impairment::{Condition, Direction, Impairment, Impairments},
 };
 use quorate_storage as storage;
-use serde::Serialize;
 use std::{
     collections::VecDeque,
-    sync::{Arc, OnceLock, Weak},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -25,91 +29,6 @@ pub const FAULTS_MAX: usize = 16;
 pub const FAULT_DURATION_MAX: Duration = Duration::from_secs(600);
 /// Maximum number of idempotency keys kept for repeated requests. The oldest is dropped first.
 const KEYS_MAX: usize = 64;
-
-/// The kind of a fault.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[serde(tag = "fault", rename_all = "kebab-case")]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[non_exhaustive]
-pub enum FaultKind {
-    /// Every sync takes longer by this time.
-    SlowDisk {
-        /// The extra time per sync, in milliseconds.
-        delay_ms: u64,
-    },
-    /// Writes fail: the node ends.
-    FullDisk,
-    /// The disk seems to have no more than this much free space.
-    NearlyFullDisk {
-        /// The most free space that the node sees, in bytes.
-        free_bytes: u64,
-    },
-    /// The next sync fails: the node ends.
-    FailedFsync,
-    /// The machine's system clock is wrong by this much.
-    ClockJump {
-        /// The offset in milliseconds. A negative one sets the clock back.
-        offset_ms: i64,
-    },
-    /// Nothing gets through between this node and the given peers.
-    Cut(FaultPath),
-    /// Packets are lost. For links, this is a delay until they are sent again.
-    Loss {
-        /// The affected peers and direction.
-        #[serde(flatten)]
-        path: FaultPath,
-        /// Probability that a packet is lost, from 0 to 1.
-        probability: f64,
-    },
-    /// Everything is delayed by this time, plus a random part of up to half of it.
-    Delay {
-        /// The affected peers and direction.
-        #[serde(flatten)]
-        path: FaultPath,
-        /// The minimum delay, in milliseconds.
-        delay_ms: u64,
-    },
-    /// Gossip packets arrive out of order. Links keep their order.
-    Reorder {
-        /// The affected peers and direction.
-        #[serde(flatten)]
-        path: FaultPath,
-        /// Probability that later packets overtake a packet, from 0 to 1.
-        probability: f64,
-    },
-    /// Gossip packets from this node arrive twice.
-    Duplicate {
-        /// The affected peers and direction.
-        #[serde(flatten)]
-        path: FaultPath,
-        /// Probability that a packet arrives twice, from 0 to 1.
-        probability: f64,
-    },
-}
-
-/// The part of the network that a fault affects.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct FaultPath {
-    /// Names of other members. If absent, all others.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub peers: Option<Vec<String>>,
-    /// The direction of the affected traffic.
-    pub direction: FaultDirection,
-}
-
-/// The direction, as seen from the node with the fault.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub enum FaultDirection {
-    /// From this node to the others, and back.
-    Both,
-    /// From this node to the others.
-    Outgoing,
-    /// From the others to this node.
-    Incoming,
-}
 
 impl FaultKind {
     /// The network impairment of this fault. `None` if it does not affect the network.
@@ -134,35 +53,6 @@ impl FaultKind {
         };
         Some(Impairment { peers: path.peers.clone(), direction, condition })
     }
-
-    /// The names of the affected peers.
-    fn peers(&self) -> &[String] {
-        match self {
-            Self::Cut(path)
-            | Self::Loss { path, .. }
-            | Self::Delay { path, .. }
-            | Self::Reorder { path, .. }
-            | Self::Duplicate { path, .. } => path.peers.as_deref().unwrap_or_default(),
-            Self::SlowDisk { .. }
-            | Self::FullDisk
-            | Self::NearlyFullDisk { .. }
-            | Self::FailedFsync
-            | Self::ClockJump { .. } => &[],
-        }
-    }
-}
-
-/// An active fault.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = ActiveFault))]
-pub struct FaultStatus {
-    /// Identifies the fault on this node, until the node restarts.
-    pub id: u64,
-    /// The kind of the fault, with its parameters.
-    #[serde(flatten)]
-    pub kind: FaultKind,
-    /// The time from the fault's beginning until it ends by itself, in milliseconds.
-    pub duration_ms: u64,
 }
 
 /// The reason why a fault was not injected or ended.
@@ -199,8 +89,15 @@ struct Inner {
     disk: storage::Faults,
     clock: ClockHand,
     network: Impairments,
-    node: OnceLock<Weak<Node>>,
+    node: OnceLock<Attached>,
     state: Mutex<State>,
+}
+
+/// The node of a switch.
+struct Attached {
+    name: String,
+    view: KnownView,
+    feed: Arc<Feed>,
 }
 
 #[derive(Default)]
@@ -218,9 +115,9 @@ impl FaultSwitch {
     }
 
     /// Sets the node of this switch, so that it knows the node's peers.
-    pub(super) fn attach(&self, node: &Arc<Node>) {
+    pub(super) fn attach(&self, name: String, view: KnownView, feed: Arc<Feed>) {
         // Set only once. Another node in the same process has its own switch.
-        let _ = self.0.node.set(Arc::downgrade(node));
+        let _ = self.0.node.set(Attached { name, view, feed });
     }
 
     /// Starts a fault. It ends by itself after `duration` (at most [`FAULT_DURATION_MAX`]). The flag is true if the
@@ -256,7 +153,7 @@ impl FaultSwitch {
                 state.by_key.push_front((asked, status.clone()));
             }
             self.0.take_effect(&state);
-            self.0.report(|feed| feed.fault_began(events::Fault::Injected(status.clone())));
+            self.0.report(|feed| feed.fault_began(Fault::Injected(status.clone())));
             status
         };
         if status.kind == FaultKind::FailedFsync {
@@ -297,19 +194,20 @@ impl FaultSwitch {
 
 impl Inner {
     /// Reports to the feed. Called under the lock, so that the end of a fault is never reported before its beginning.
-    fn report(&self, news: impl FnOnce(&events::Feed)) {
-        if let Some(node) = self.node.get().and_then(Weak::upgrade) {
-            news(node.feed());
+    fn report(&self, news: impl FnOnce(&Feed)) {
+        if let Some(node) = self.node.get() {
+            news(&node.feed);
         }
     }
 
     fn check_peers(&self, kind: &FaultKind) -> Result<(), FaultError> {
-        let me = self.node.get().and_then(Weak::upgrade);
-        let is_other = |member: &str| me.as_ref().is_some_and(|me| me.config().node.name != member);
-        let members = me.as_ref().map(|me| me.known_members()).unwrap_or_default();
-        let known: Vec<String> = members.into_iter().map(|one| one.name).filter(|name| is_other(name)).collect();
-        match kind.peers().iter().find(|peer| !known.contains(peer)) {
-            Some(peer) => Err(FaultError::UnknownPeer { peer: peer.clone(), known }),
+        let mut known = Vec::new();
+        if let Some(me) = self.node.get() {
+            known.extend(me.view.members().into_iter().map(|member| member.name).filter(|name| *name != me.name));
+        }
+        let peers = kind.impairment().and_then(|impairment| impairment.peers).unwrap_or_default();
+        match peers.into_iter().find(|peer| !known.contains(peer)) {
+            Some(peer) => Err(FaultError::UnknownPeer { peer, known }),
             None => Ok(()),
         }
     }

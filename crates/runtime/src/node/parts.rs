@@ -1,6 +1,6 @@
 //! The parts of a node that its background loops share. Each is cheap to clone, and none keeps the node alive.
 
-use super::{peer_requests::decode_view, processes::Processes};
+use super::{peer_requests::decode_view, peers::processes::Processes};
 use crate::{
     catalog::{CATALOG_ID, Catalog, Command, Member, View},
     config::Config,

@@ -1,22 +1,20 @@
 //! Handles the requests of other nodes.
 
-use super::{Node, clocks};
+use super::{
+    peers::{clocks, processes},
+    running::Node,
+};
 use crate::{
-    catalog::{
-        Catalog, Command, LogEnd, Member, OLD_DIRECTORY_FIX, Rejection, Reply, Start, View,
-        bootstrap::{Hello, Introduction, Restart, Welcome},
-    },
+    catalog::{Catalog, View},
     replication::{
         Service, heartbeats, parse_raft,
         transfer::{Turn, parse_transfer},
     },
-    request::CommandReply,
-    routing::Router,
 };
 use bytes::Bytes;
 use futures::future::{BoxFuture, ready};
-use quorate_entity::{ClusterId, Entity, GroupId, NodeId, codec, wire};
-use quorate_net::transport::{self, Class, Counterpart, Handler};
+use quorate_entity::{Entity, NodeId, codec, wire};
+use quorate_net::transport::{Class, Counterpart, Handler};
 use std::sync::{Arc, OnceLock, Weak};
 
 /// Holds the node once it exists. Requests before that are refused.
@@ -39,11 +37,11 @@ impl PeerRequestHandler {
     /// Each service has its own future, because they differ much in size.
     fn begin(&self, from: NodeId, request: Bytes) -> Result<BoxFuture<'static, Result<Bytes, String>>, String> {
         let node = self.node()?;
-        let member = node.membership_of_cluster().ok_or("this node is not a member yet")?;
+        let member = node.roster.member.get().ok_or("this node is not a member yet")?;
         let ((service, body), router) = (member.peers.open(request)?, member.router.clone());
         Ok(match service {
             Service::Raft => {
-                let replica = |group| node.group(group).ok_or("no replica of that group is here");
+                let replica = |group| node.replicas.group(group).ok_or("no replica of that group is here");
                 if let Some((group, body)) = parse_transfer(&body) {
                     let replica = replica(group)?;
                     let turn = self.snapshots.clone();
@@ -53,7 +51,7 @@ impl PeerRequestHandler {
                 let replica = replica(group)?;
                 Box::pin(async move { replica.handle(kind, body).await })
             }
-            Service::Heartbeats => Box::pin(ready(heartbeats::answer(from, &body, |group| node.group(group)))),
+            Service::Heartbeats => Box::pin(ready(heartbeats::answer(from, &body, |group| node.replicas.group(group)))),
             Service::Command => Box::pin(async move { router.handle_command(body).await }),
             Service::Query => Box::pin(async move { router.handle_query(body).await }),
             Service::Shard => Box::pin(async move { router.handle_ask(from, body).await }),
@@ -61,7 +59,7 @@ impl PeerRequestHandler {
             Service::Owners => Box::pin(ready(router.handle_owners())),
             Service::Time => Box::pin(ready(Ok(clocks::system_time(&node.clock)))),
             Service::Tells => router.handle_tells(body)?,
-            Service::AppVersion => Box::pin(ready(Ok(node.describe_process(&body)))),
+            Service::AppVersion => Box::pin(ready(Ok(processes::describe(member, &body)))),
         })
     }
 }
@@ -73,7 +71,7 @@ impl Handler for PeerRequestHandler {
 
     fn links_failed(&self, why: &str) {
         if let Ok(node) = self.node() {
-            node.lose_task(format!("its links have failed: {why}"));
+            node.lifecycle.lose_task(format!("its links have failed: {why}"));
         }
     }
 
@@ -82,143 +80,9 @@ impl Handler for PeerRequestHandler {
         Box::pin(async move {
             let node = node?;
             let introduction = wire::decode("introduction", &request).map_err(|e| e.to_string())?;
-            let welcome = match introduction {
-                Introduction::Hello(hello) => hello_back(&node, &hello, &caller),
-                Introduction::Join { member, cluster, replace, start } => match caller.check(&member.name) {
-                    Ok(()) => join(&node, member, cluster, replace, start).await,
-                    Err(other) => Welcome::Refused(format!("{} may not join: {other}", member.name)),
-                },
-                Introduction::Restart(restart) => opinion_of(&node, &restart),
-                Introduction::Addresses(cluster) => match node.hello().cluster == Some(cluster) {
-                    true => Welcome::Addresses(node.member_addresses()),
-                    false => Welcome::NotYet("this node is not a member of that cluster".into()),
-                },
-            };
+            let welcome = node.introductions.answer(introduction, &caller).await;
             wire::encode("introduction", &welcome).map(Bytes::from).map_err(|e| e.to_string())
         })
-    }
-}
-
-/// Records the caller, and answers with this node's hello. A new node that knows of an existing cluster sends its
-/// objection instead, so that no other seed founds a cluster with it.
-fn hello_back(node: &Node, theirs: &Hello, caller: &Counterpart) -> Welcome {
-    tracing::debug!(caller = theirs.name, "an introduction");
-    let (mine, replace) = (node.hello(), node.config().node.replace);
-    if caller.may_be(&theirs.name) {
-        match mine.cluster {
-            Some(_) => node.note_address(theirs),
-            None => node.callers.note(theirs, &mine, replace),
-        }
-    }
-    let is_founding = mine.cluster.is_none() && theirs.cluster.is_none();
-    match node.callers.objection_to_founding(replace).filter(|_| is_founding) {
-        Some(why) => Welcome::NotYet(format!("{} says: {why}", mine.name)),
-        None => Welcome::Hello(mine),
-    }
-}
-
-/// This node's objection to a start on a used data directory, if it has one.
-fn opinion_of(node: &Node, restart: &Restart) -> Welcome {
-    let member = node.membership_of_cluster().filter(|member| member.peers.cluster == restart.cluster);
-    let view = node.view();
-    let (Some(member), Some(known)) = (member, view.members.iter().find(|known| known.node == restart.node)) else {
-        return Welcome::NotYet("this node does not know that member".into());
-    };
-    let links = node.links();
-    let linked = links.get(&restart.node).filter(|link| link.up).map(|link| link.boot_id);
-    let running = if member.node == restart.node { Some(node.boot_id()) } else { linked };
-    if running.is_some_and(|boot_id| boot_id != restart.boot_id) {
-        return Welcome::Runs(known.address.clone());
-    }
-    let latest = view.incarnation(restart.node);
-    if latest.next(restart.start).is_none() {
-        let (name, known, counted) = (known.name.clone(), restart.start.after, latest.number);
-        return Welcome::OldDirectory(Rejection::OldDirectory { name, known, counted }.to_string());
-    }
-    let lost = |log: &LogEnd| Some((*log, node.group(log.group)?.lost_by(restart.node, log)?));
-    match restart.logs.iter().find_map(lost) {
-        Some((log, acknowledged)) => Welcome::OldDirectory(format!(
-            "this data directory of {} is not its newest: its log of shard {} ends at entry {}, and the node has \
-             acknowledged entry {acknowledged}; {OLD_DIRECTORY_FIX}",
-            known.name, log.group.0, log.last
-        )),
-        None => Welcome::Unopposed(member.node),
-    }
-}
-
-pub(super) async fn join(
-    node: &Arc<Node>,
-    joining: Member,
-    cluster: Option<ClusterId>,
-    replace: bool,
-    start: Start,
-) -> Welcome {
-    let Some(member) = node.membership_of_cluster() else {
-        return Welcome::NotYet("not a member of a cluster itself".into());
-    };
-    if let Some(theirs) = cluster.filter(|theirs| *theirs != member.peers.cluster) {
-        let mine = member.peers.cluster;
-        // The caller may only have an old address, so it must try the other members.
-        return Welcome::NotYet(format!("{} belongs to cluster {theirs}, this node to {mine}", joining.name));
-    }
-    let view = node.view();
-    if let Some(known) = view.member_named(&joining.name) {
-        let latest = view.incarnation(known.node);
-        let is_counted = latest.next(start) == Some(latest) && !view.away.contains(&known.node);
-        // A founding member, or a member without changes, may join before there is a quorum.
-        if is_counted && *known == (Member { node: known.node, ..joining.clone() }) {
-            return Welcome::Joined { node: known.node, view: view.without_tokens() };
-        }
-        if known.instance != joining.instance && replace && is_up(node, known.node) {
-            return Welcome::NotYet(format!("the old node {} is up: stop it permanently", known.name));
-        }
-    }
-    if cluster.is_some() && !reaches_catalog(node, &member.router) {
-        return Welcome::NotYet("the catalog has no leader at the moment".into());
-    }
-    // Only the catalog decides if a name is taken, because this node's view of it may be old.
-    let join = match (cluster, replace) {
-        (Some(_), _) => Command::Return(joining, start),
-        (None, true) => Command::Replace(joining),
-        (None, false) => Command::Join(joining),
-    };
-    propose_join(node, join).await
-}
-
-/// True if the catalog has a reachable leader. When all nodes restart together, none must wait for a leader that does
-/// not exist yet.
-fn reaches_catalog(node: &Node, router: &Router) -> bool {
-    router.owner(GroupId::CATALOG).is_some_and(|owner| is_up(node, owner))
-}
-
-fn is_up(node: &Node, other: NodeId) -> bool {
-    let me = node.membership_of_cluster().map(|member| member.node);
-    me == Some(other) || transport::is_up(&node.links(), other)
-}
-
-async fn propose_join(node: &Arc<Node>, join: Command) -> Welcome {
-    let reply = match node.ask_catalog(&join).await {
-        Ok(reply) => reply,
-        Err(why) => return Welcome::NotYet(why),
-    };
-    match reply {
-        CommandReply::Done { reply, .. } => match codec::decode_as::<Catalog, _>("reply", &reply) {
-            Ok(Reply::Member(id)) => match node.read_catalog().await {
-                Some(view) => Welcome::Joined { node: id, view: view.without_tokens() },
-                None => Welcome::NotYet("the catalog cannot be read at the moment".into()),
-            },
-            _ => Welcome::NotYet("the catalog sent an unexpected reply".into()),
-        },
-        CommandReply::Rejected(bytes) => {
-            let rejection = codec::decode_as::<Catalog, <Catalog as Entity>::Rejection>("rejection", &bytes);
-            match rejection {
-                Ok(Rejection::NotFounded) | Err(_) => Welcome::NotYet("the cluster is not founded yet".into()),
-                Ok(rejection @ Rejection::NotAMember { .. }) => Welcome::NotAMember(rejection.to_string()),
-                Ok(rejection @ Rejection::OldDirectory { .. }) => Welcome::OldDirectory(rejection.to_string()),
-                Ok(rejection) => Welcome::Refused(rejection.to_string()),
-            }
-        }
-        _ => Welcome::NotYet("the catalog has no quorum at the moment".into()),
     }
 }
 
@@ -231,6 +95,10 @@ pub(super) fn decode_view(bytes: &[u8], version: u64) -> Option<View> {
 #[cfg(test)]
 mod tests {
     use crate::{
+        catalog::{
+            Member, Start,
+            bootstrap::{Introduction, Welcome},
+        },
         cluster::{
             Cluster,
             builder::{in_memory_configs, in_memory_links},
@@ -248,14 +116,14 @@ mod tests {
     use std::time::Duration;
     use tokio::sync::watch;
 
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn who_joins_or_takes_a_place_does_so_under_the_name_of_its_certificate() {
         let cluster = Cluster::in_memory(1).start().await.expect("a cluster");
         let handler = PeerRequestHandler::default();
         handler.attach(cluster.node());
-        let known = cluster.node().view().members[0].clone();
+        let known = cluster.node().roster.view.get().members[0].clone();
         let ask = async |names: &[&str], member: &Member, replace: bool| {
             let join = Introduction::Join { member: member.clone(), cluster: None, replace, start: Start::FIRST };
             let question = wire::encode("introduction", &join).expect("encoded");
@@ -355,7 +223,7 @@ mod tests {
         let mut storages: Vec<_> = (0..2).map(|_| Arc::new(MemoryStorage::new())).collect();
         let (cluster, _) = start(&network, &storages, None).await;
         for node in 0..2 {
-            cluster.on_node(node).ready(PATIENCE).await.expect("both get ready");
+            cluster.on_node(node).ready(TIMEOUT).await.expect("both get ready");
         }
         cluster.shutdown().await;
         for (by, is_believed) in [("node-7", false), ("node-1", true)] {
@@ -365,19 +233,16 @@ mod tests {
             let second = cluster.on_node(1);
             match is_believed {
                 true => {
-                    let why = tokio::time::timeout(PATIENCE, second.failed()).await;
+                    let why = tokio::time::timeout(TIMEOUT, second.failed()).await;
                     assert_eq!(why.as_deref(), Ok("you are none of us"));
                 }
                 false => {
-                    tokio::time::timeout(PATIENCE, told.wait_for(|told| *told >= 1))
-                        .await
-                        .expect("told")
-                        .expect("open");
-                    second.ready(PATIENCE).await.expect("it serves on");
+                    tokio::time::timeout(TIMEOUT, told.wait_for(|told| *told >= 1)).await.expect("told").expect("open");
+                    second.ready(TIMEOUT).await.expect("it serves on");
                     let ended = async {
                         tokio::select! {
                             why = second.failed() => why,
-                            () = second.node().left() => "it has left".to_owned(),
+                            () = second.node().lifecycle.left() => "it has left".to_owned(),
                         }
                     };
                     let ended = tokio::time::timeout(Duration::from_millis(500), ended).await;

@@ -1,5 +1,7 @@
 //! The status of a node, of its cluster's members and of the shards.
 
+pub mod faults;
+
 use quorate_entity::{ClusterId, NodeId, ShardId};
 use serde::{Deserialize, Serialize};
 

@@ -7,7 +7,7 @@ use crate::{
     clock::now_ms,
     node::{
         audit::{Finding, Violation},
-        faults::FaultStatus,
+        types::faults::FaultStatus,
     },
 };
 use parking_lot::Mutex;
@@ -120,7 +120,7 @@ impl Feed {
     }
 
     /// Records all current members.
-    pub(super) fn note_members(&self, now: Vec<MemberSeen>) {
+    pub(in crate::node) fn note_members(&self, now: Vec<MemberSeen>) {
         let mut state = self.state.lock();
         let now: BTreeMap<NodeId, MemberSeen> = now.into_iter().map(|member| (member.status.node, member)).collect();
         let before = std::mem::take(&mut state.members);
@@ -204,7 +204,7 @@ impl Feed {
         self.roster.notify_one();
     }
 
-    pub(super) async fn roster_change(&self) {
+    pub(in crate::node) async fn roster_change(&self) {
         self.roster.notified().await;
     }
 
