@@ -7,9 +7,13 @@ use tokio::{
     time::{Interval, MissedTickBehavior},
 };
 
-/// Ticks at once, then every second. A late tick delays the following ones, so there are never two in a row.
 pub(super) fn every_second() -> Interval {
-    let mut tick = tokio::time::interval(Duration::from_secs(1));
+    every(Duration::from_secs(1))
+}
+
+/// Ticks at once, then after each period. A late tick delays the following ones, so there are never two in a row.
+pub(super) fn every(period: Duration) -> Interval {
+    let mut tick = tokio::time::interval(period);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     tick
 }

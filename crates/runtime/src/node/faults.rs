@@ -10,7 +10,10 @@ use super::{
     events::{Fault, Feed},
     parts::KnownView,
 };
-use crate::{clock::ClockHand, request::Idempotency};
+use crate::{
+    clock::{ClockHand, millis},
+    request::Idempotency,
+};
 use parking_lot::Mutex;
 use quorate_net::{
     __private::supervision,
@@ -145,8 +148,7 @@ impl FaultSwitch {
                 return Err(FaultError::TooMany);
             }
             state.last += 1;
-            let duration_ms = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-            let status = FaultStatus { id: state.last, kind: kind.clone(), duration_ms };
+            let status = FaultStatus { id: state.last, kind, duration_ms: millis(duration) };
             state.in_force.push(status.clone());
             if let Some(asked) = idempotency {
                 state.by_key.truncate(KEYS_MAX - 1);

@@ -66,7 +66,7 @@ pub struct Rejoiner {
 
 /// The cluster's answer to a node that asks if it is still a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MembershipAnswer {
+enum MembershipAnswer {
     Member,
     /// The node was refused, and ends.
     Refused,
@@ -273,8 +273,8 @@ impl Rejoiner {
     }
 
     /// Asks the others if this node is still a member, and sends them its present addresses.
-    pub async fn check_membership(&self) -> MembershipAnswer {
-        self.rejoin(self.others()).await
+    pub async fn check_membership(&self) {
+        self.rejoin(self.others()).await;
     }
 
     fn others(&self) -> Vec<String> {

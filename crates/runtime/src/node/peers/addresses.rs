@@ -11,10 +11,13 @@
 //!   (ONE-INCARNATION).
 
 use super::roster::Roster;
-use crate::catalog::{
-    Member,
-    bootstrap::{self, Hello},
-    strangers,
+use crate::{
+    catalog::{
+        Member,
+        bootstrap::{self, Hello},
+        strangers,
+    },
+    node::every_second::every,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
@@ -25,7 +28,7 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 
 /// Interval of the calls to a seed that does not answer. Several fit into [`bootstrap::LISTEN_BEFORE_FOUNDING`].
 const TICK: Duration = Duration::from_millis(200);
@@ -42,7 +45,7 @@ pub struct AddressBook {
 #[derive(Default)]
 struct Addresses {
     /// This node and the members to link with. `None` until it may link.
-    roster: Option<(NodeId, Vec<Member>)>,
+    wanted: Option<(NodeId, Vec<Member>)>,
     moved: BTreeMap<NodeId, Moved>,
 }
 
@@ -68,13 +71,13 @@ impl Addresses {
         is_changed
     }
 
-    fn set_roster(&mut self, me: NodeId, members: &[Member]) {
+    fn set_members(&mut self, me: NodeId, members: &[Member]) {
         self.moved.retain(|node, moved| members.iter().any(|m| m.node == *node && m.address == moved.from));
-        self.roster = Some((me, members.to_vec()));
+        self.wanted = Some((me, members.to_vec()));
     }
 
     fn peers(&self) -> Option<(NodeId, Vec<Peer>)> {
-        let (me, members) = self.roster.as_ref()?;
+        let (me, members) = self.wanted.as_ref()?;
         let peer = |m: &Member| Peer { node: m.node, name: m.name.clone(), address: self.of(m).to_owned() };
         Some((*me, members.iter().filter(|m| m.node != *me).map(peer).collect()))
     }
@@ -96,7 +99,7 @@ impl AddressBook {
     /// Keeps links with these members, and with no others.
     pub fn link_with(&self, me: NodeId, members: &[Member]) {
         let mut addresses = self.addresses.lock();
-        addresses.set_roster(me, members);
+        addresses.set_members(me, members);
         self.set_peers(&addresses);
     }
 
@@ -138,8 +141,7 @@ impl AddressBook {
     /// Looks for the members without a link. Calls run concurrently, so that a timeout delays no other call.
     pub async fn find_members(self: Arc<Self>, cluster: ClusterId) {
         let mut links = self.roster.transport.links();
-        let mut tick = tokio::time::interval(TICK);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut tick = every(TICK);
         let mut calls = FuturesUnordered::new();
         let (mut in_progress, mut reported) = (BTreeSet::new(), BTreeMap::new());
         let mut paused_until: BTreeMap<String, Instant> = BTreeMap::new();
@@ -231,7 +233,7 @@ mod tests {
         assert!(!addresses.note(&member_at("old"), "heard"));
         assert_eq!(dialled(&addresses), None, "a node that may not link dials nobody");
         for (in_catalog, expected) in [("old", "heard"), ("new", "new"), ("old", "old")] {
-            addresses.set_roster(NodeId(1), &[member_at(in_catalog)]);
+            addresses.set_members(NodeId(1), &[member_at(in_catalog)]);
             assert_eq!(dialled(&addresses), Some(vec![expected.to_owned()]));
         }
     }

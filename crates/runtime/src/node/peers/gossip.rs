@@ -1,5 +1,4 @@
-//! A node's gossip. It notices a firewall that lets TCP pass and drops UDP: a member has a link, but
-//! gossip does not hear it.
+//! A node's gossip. It notices a firewall that drops only UDP: a member has a link, but gossip does not hear it.
 
 use crate::{
     catalog::Member,

@@ -12,6 +12,7 @@ use crate::{
     node::{
         audit::{findings, shards, violations},
         events::Feed,
+        every_second::every,
         parts::InCluster,
     },
     replication::Machine as _,
@@ -31,8 +32,7 @@ pub async fn run(member: InCluster, feed: Arc<Feed>, period: Duration) {
     if period.is_zero() {
         return;
     }
-    let mut tick = tokio::time::interval(period);
-    tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut tick = every(period);
     let mut sweep = Sweep::default();
     loop {
         tick.tick().await;

@@ -2,7 +2,7 @@
 
 use crate::{
     catalog::{Command, Placement, View},
-    node::parts::InCluster,
+    node::{every_second::every, parts::InCluster},
     owner::ShardHost,
     replication::Group,
     request::Consistency,
@@ -10,7 +10,6 @@ use crate::{
 use quorate_net::transport::is_up;
 use rand::seq::SliceRandom;
 use std::time::Duration;
-use tokio::time::MissedTickBehavior;
 
 const TICK: Duration = Duration::from_millis(500);
 /// Time limit for a change of voters. After it the change is reconsidered, because its quorum may be gone.
@@ -19,8 +18,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Moves the groups that this node leads to the replicas that the catalog names, one group after the other. A new
 /// replica is filled first. Then it becomes a voter in place of the old one.
 pub async fn follow(member: InCluster) {
-    let mut tick = tokio::time::interval(TICK);
-    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut tick = every(TICK);
     loop {
         tick.tick().await;
         let view = member.view.get();

@@ -5,6 +5,7 @@
 
 use crate::{
     catalog::{Member, Placement},
+    clock::millis,
     node::{
         every_second::{every_second, next_check},
         parts::InCluster,
@@ -40,7 +41,7 @@ impl Health {
             return None;
         }
         let since = *known.entry((shard, problem)).or_insert_with(Instant::now);
-        u64::try_from(since.elapsed().as_millis()).ok()
+        Some(millis(since.elapsed()))
     }
 }
 
