@@ -6,13 +6,11 @@
 
 pub use super::types::faults::{FaultDirection, FaultKind, FaultPath, FaultStatus};
 
-use super::{
-    events::{Fault, Feed},
-    parts::KnownView,
-};
+use super::events::{Fault, Feed};
 use crate::{
     clock::{ClockHand, millis},
     request::Idempotency,
+    routing::KnownView,
 };
 use parking_lot::Mutex;
 use quorate_net::{

@@ -4,7 +4,6 @@ use super::{
     audit::{self, Finding, ShardHash},
     events::Feed,
     faults::FaultSwitch,
-    parts::InCluster,
     replicas::lag::Lagging,
     running::Node,
     types::{CutLink, MemberStatus, NodeStatus, Phase, ShardStatus},
@@ -15,6 +14,7 @@ use crate::{
     owner::{ShardHost, Spawner},
     replica::Registry,
     request::CommandReply,
+    routing::InCluster,
 };
 use quorate_entity::NodeId;
 use std::{collections::BTreeMap, sync::Arc};

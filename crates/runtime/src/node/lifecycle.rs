@@ -27,7 +27,7 @@ pub struct Lifecycle {
     /// Cancelled when the node has no handle any more, or has stopped.
     pub(super) abandoned: CancellationToken,
     pub awaited_services: AwaitedServices,
-    threads: Threads,
+    pub threads: Threads,
     stop: CancellationToken,
     /// The tasks that run until `stop` is cancelled.
     tasks: TaskTracker,

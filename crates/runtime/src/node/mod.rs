@@ -5,17 +5,14 @@
 
 mod agreements;
 pub mod audit;
-mod comparison;
 mod directory;
 pub mod events;
 mod every_second;
 pub mod faults;
 mod forwarding;
-pub(crate) mod growth;
 pub mod last_work;
 mod lifecycle;
 mod membership;
-mod parts;
 mod peer_requests;
 mod peers;
 mod replicas;

@@ -5,15 +5,15 @@ use super::{
     running::Node,
 };
 use crate::{
-    catalog::{Catalog, View},
     replication::{
         Service, heartbeats, parse_raft,
         transfer::{Turn, parse_transfer},
     },
+    shard,
 };
 use bytes::Bytes;
 use futures::future::{BoxFuture, ready};
-use quorate_entity::{Entity, NodeId, codec, wire};
+use quorate_entity::{NodeId, wire};
 use quorate_net::transport::{Class, Counterpart, Handler};
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -54,7 +54,7 @@ impl PeerRequestHandler {
             Service::Heartbeats => Box::pin(ready(heartbeats::answer(from, &body, |group| node.replicas.group(group)))),
             Service::Command => Box::pin(async move { router.handle_command(body).await }),
             Service::Query => Box::pin(async move { router.handle_query(body).await }),
-            Service::Shard => Box::pin(async move { router.handle_ask(from, body).await }),
+            Service::Shard => Box::pin(async move { shard::answer_peer(&router, from, &body).await }),
             Service::List => Box::pin(async move { router.handle_list(body).await }),
             Service::Owners => Box::pin(ready(router.handle_owners())),
             Service::Time => Box::pin(ready(Ok(clocks::system_time(&node.clock)))),
@@ -86,17 +86,11 @@ impl Handler for PeerRequestHandler {
     }
 }
 
-/// Decodes the catalog's state as a `View`, for a joining node.
-pub(super) fn decode_view(bytes: &[u8], version: u64) -> Option<View> {
-    let state = codec::decode_as::<Catalog, <Catalog as Entity>::State>("state", bytes).ok()?;
-    View::of(&state, version)
-}
-
 #[cfg(test)]
 mod tests {
     use crate::{
         catalog::{
-            Member, Start,
+            Catalog, Member, Start,
             bootstrap::{Introduction, Welcome},
         },
         cluster::{
@@ -104,8 +98,8 @@ mod tests {
             builder::{in_memory_configs, in_memory_links},
         },
         node::{Engines, peer_requests::*},
-        owner::Services,
         replica::Registry,
+        services::Services,
     };
     use quorate_entity::InstanceId;
     use quorate_net::{

@@ -5,8 +5,8 @@ use super::{
     membership::introductions::Introductions, peers::roster::Roster, replicas::Replicas, status::Status, types::Phase,
 };
 use crate::{
-    admission::Door, catalog::KnownTokens, clock::ClusterClock, config::Config, owner::Services, replica::Registry,
-    request::Unavailable, routing::Router,
+    admission::Door, catalog::KnownTokens, clock::ClusterClock, config::Config, replica::Registry,
+    request::Unavailable, routing::Router, services::Services,
 };
 use parking_lot::Mutex;
 use quorate_entity::ShardId;

@@ -6,11 +6,9 @@
 
 use super::{
     agreements::{builds, common_protocol, settings, tokens},
-    comparison,
     directory::{Directory, deploy, disk, purge::Purger},
     events::Feed,
     faults::FaultSwitch,
-    growth,
     lifecycle::Lifecycle,
     membership::{
         down_members,
@@ -20,15 +18,8 @@ use super::{
         restart::{self, OpenEmpty, Rejoiner, UsedDirectory},
         starts::ThisStart,
     },
-    parts::{InCluster, KnownView},
     peer_requests::PeerRequestHandler,
-    peers::{
-        addresses::AddressBook,
-        clocks,
-        distance::Distance,
-        processes::{self, Processes},
-        roster::Roster,
-    },
+    peers::{addresses::AddressBook, clocks, distance::Distance, processes, roster::Roster},
     replicas::{Replicas, auditor, failover, leadership, placements},
     running::Node,
     status::{Status, health, members},
@@ -41,11 +32,14 @@ use crate::{
         load_instance,
     },
     clock::{Clock, ClusterClock},
+    comparison,
     config::Config,
-    owner::Services,
     replica::Registry,
     replication::{PeerClient, heartbeats},
-    routing::{Router, Routes},
+    resharding,
+    routing::{InCluster, KnownView, Router, Routes},
+    services::Services,
+    shard,
 };
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -266,9 +260,7 @@ impl Node {
         roster.transport.set_cluster(view.cluster);
         roster.transport.refuse_protocols_below(view.later.protocol.unwrap_or(0));
         let peers = PeerClient { transport: roster.transport.clone(), cluster: view.cluster };
-        let measure = growth::measure(&self.config, &self.directory.storage);
-        let router =
-            Router::new(me, peers.clone(), self.registry.clone(), self.services.hosted.clone(), Catalog::TYPE, measure);
+        let router = Router::new(me, peers.clone(), self.registry.clone(), Catalog::TYPE);
         router.set_routes(Routes::from(view));
         roster.view.set(view.clone());
         self.tokens.update(view);
@@ -276,14 +268,8 @@ impl Node {
             self.tokens.set_complete();
         }
         self.registry.settings.compare_with(view);
-        let member = InCluster {
-            node: me,
-            peers,
-            router,
-            view: roster.view.clone(),
-            processes: Processes::default(),
-            config: self.config.clone(),
-        };
+        let member = InCluster { node: me, peers, router, view: roster.view.clone(), config: self.config.clone() };
+        shard::prepare_node(&member, &self.services, &self.directory.storage);
         if roster.member.set(member.clone()).is_err() {
             return Err("this node entered a cluster twice".into());
         }
@@ -310,9 +296,9 @@ impl Node {
         tasks.spawn(leadership::balance(member.clone(), status.members.clocks.clone(), compares));
         tasks.spawn(leadership::learn_owners(member.clone()));
         tasks.spawn(placements::follow(member.clone()));
-        tasks.spawn(growth::follow(member.clone()));
-        tasks.spawn(growth::coordinate(member.clone()));
-        tasks.spawn(growth::watch_space(member.clone(), growth::spare_bytes(config)));
+        tasks.spawn(resharding::coordinator::follow(member.clone()));
+        tasks.spawn(resharding::coordinator::coordinate(member.clone()));
+        tasks.spawn(resharding::resources::watch_space(member.clone()));
         tasks.spawn(comparison::rounds::run_for_moves(member.clone()));
         tasks.spawn(settings::follow(member.clone(), self.tokens.clone()));
         tasks.spawn(down_members::watch(member.clone(), status.members.clone(), config.cluster.replace_after));
@@ -331,7 +317,7 @@ impl Node {
         tasks.spawn(rejoiner.clone().check_regularly());
         tasks.spawn(rejoiner.clone().announce(roster.hello().member(member.node)));
         tasks.spawn(auditor::run(member.clone(), feed.clone(), config.shard.audit_interval));
-        tasks.spawn(comparison::rounds::run(member.clone(), config.shard.audit_interval));
+        tasks.spawn(comparison::rounds::run(member.clone()));
         // A store without a format has no files to purge.
         if storage.format().is_some() {
             let purger = Purger {

@@ -5,7 +5,7 @@
 //! ```
 
 use super::{replicas::leadership, running::Node};
-use crate::owner::FINISH_MAX;
+use crate::{hosted, owner::FINISH_MAX};
 use futures::future::{BoxFuture, join_all};
 use quorate_net::__private::supervision;
 use std::{sync::Arc, time::Duration};
@@ -45,7 +45,7 @@ impl Node {
                     leadership::drain(member).await;
                     self.until_actors_have_left().await;
                 }
-                join_all(member.router.hosts().iter().map(|host| host.finish_requests_to_actors())).await;
+                join_all(member.router.hosts().iter().map(|host| hosted::finish_requests(host))).await;
                 join_all(member.router.hosts().iter().map(|host| host.finish_work())).await;
                 // `post_stop` may ask the entities of a shard that is still here.
                 _ = tokio::time::timeout(FINISH_MAX, self.until_actors_have_left()).await;

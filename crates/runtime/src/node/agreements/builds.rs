@@ -3,11 +3,9 @@
 use crate::{
     catalog::Command,
     features::Feature,
-    node::{
-        every_second::{every_second, next_check},
-        parts::InCluster,
-    },
+    node::every_second::{every_second, next_check},
     owner::OtherShards as _,
+    routing::InCluster,
 };
 
 /// Runs until the node stops.

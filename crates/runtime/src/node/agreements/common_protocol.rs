@@ -7,9 +7,9 @@ use crate::{
     catalog::Command,
     node::{
         every_second::{every_second, next_check},
-        parts::InCluster,
         peers::roster::Roster,
     },
+    routing::InCluster,
 };
 use quorate_entity::NodeId;
 use quorate_net::transport::{LinkView, PROTOCOLS};

@@ -3,12 +3,10 @@
 use crate::{
     catalog::{Command, KnownTokens, SharedSettings},
     config::Config,
-    node::{
-        every_second::{every_second, next_check},
-        parts::InCluster,
-    },
-    owner::actor::RETENTION_KEY,
+    node::every_second::{every_second, next_check},
+    owner::RETENTION_KEY,
     request::Consistency,
+    routing::InCluster,
 };
 use quorate_entity::NodeId;
 use quorate_telemetry::names;

@@ -10,12 +10,13 @@
 mod schedule;
 
 use crate::{
-    clock::{ClusterClock, millis},
-    node::parts::InCluster,
+    clock::{ClusterClock, deadline_after, millis},
+    comparison::requests::ReadStateHash,
     owner::ShardHost,
     probe::{self, Point},
     replica::{generations, rows::overlay::read_generation},
     replication::emptied,
+    routing::InCluster,
 };
 use futures::future::join_all;
 use quorate_entity::GroupId;
@@ -174,7 +175,8 @@ impl Purger {
         };
         wait_until(deadline, || host.leadership().leader.is_some() && is_nothing_due()).await;
         let Some(owner) = host.leadership().leader.filter(|owner| *owner != self.member.node) else { return };
-        if let Some(hash) = self.member.router.state_hash_at(owner, host.group().id(), self.peer_timeout()).await {
+        let answer_by = deadline_after(self.peer_timeout());
+        if let Ok(hash) = self.member.router.ask_node(owner, host.group().id(), ReadStateHash, answer_by).await {
             wait_until(deadline, || host.group().lag().applied_index >= hash.now.index).await;
         }
     }

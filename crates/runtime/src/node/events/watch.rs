@@ -2,8 +2,8 @@
 
 use super::Feed;
 use crate::{
-    node::parts::InCluster,
     replication::{Group, Leadership},
+    routing::InCluster,
 };
 use quorate_entity::NodeId;
 use std::sync::Arc;

@@ -6,7 +6,8 @@
 
 use crate::{
     catalog::{Command, View},
-    node::{every_second::every_second, parts::InCluster, status::members::MemberStatuses, types::MemberStatus},
+    node::{every_second::every_second, status::members::MemberStatuses, types::MemberStatus},
+    routing::InCluster,
 };
 use quorate_entity::{GroupId, NodeId};
 use quorate_net::transport::{LinkView, is_up};

@@ -6,12 +6,11 @@ use crate::{
     node::{
         events::Feed,
         lifecycle::Lifecycle,
-        parts::InCluster,
         peers::{addresses::AddressBook, gossip::Gossip},
         replicas::{Replicas, limit_entity_caches},
     },
     request::Consistency,
-    routing::Routes,
+    routing::{InCluster, Routes},
 };
 use quorate_entity::GroupId;
 use quorate_storage::Storage;

@@ -3,9 +3,10 @@
 use super::starts::ThisStart;
 use crate::{
     catalog::KnownTokens,
-    node::{agreements::settings, directory::deploy, lifecycle::Lifecycle, parts::InCluster, peers::roster::Roster},
+    node::{agreements::settings, directory::deploy, lifecycle::Lifecycle, peers::roster::Roster},
     owner::ShardHost,
     replication::Machine as _,
+    routing::InCluster,
 };
 use quorate_entity::GroupId;
 use quorate_storage::Storage;

@@ -22,7 +22,6 @@ use crate::{
     node::{
         agreements::common_protocol,
         lifecycle::Lifecycle,
-        parts::InCluster,
         peers::{
             addresses::AddressBook,
             roster::{Roster, hello},
@@ -32,6 +31,7 @@ use crate::{
     },
     replica::applied::checkpointed_index,
     replication::log_end,
+    routing::InCluster,
 };
 use parking_lot::Mutex;
 use quorate_entity::ClusterId;

@@ -13,11 +13,9 @@
 use super::distance::Distance;
 use crate::{
     clock::{Clock, ClusterClock, difference_ms},
-    node::{
-        every_second::{every_second, next_check},
-        parts::InCluster,
-    },
+    node::every_second::{every_second, next_check},
     replication::Service,
+    routing::InCluster,
 };
 use bytes::Bytes;
 use futures::{FutureExt as _, future::join_all};

@@ -1,9 +1,6 @@
 //! A node's gossip. It notices a firewall that drops only UDP: a member has a link, but gossip does not hear it.
 
-use crate::{
-    catalog::Member,
-    node::{every_second::every_second, parts::InCluster},
-};
+use crate::{catalog::Member, node::every_second::every_second, routing::InCluster};
 use parking_lot::Mutex;
 use quorate_entity::NodeId;
 use quorate_net::membership::{Membership, State, View};

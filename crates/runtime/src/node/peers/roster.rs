@@ -4,10 +4,9 @@ use super::gossip::Gossip;
 use crate::{
     catalog::{Command, View, bootstrap::Hello},
     config::Config,
-    node::parts::{InCluster, KnownView},
     owner::ShardHost,
     request::{CommandReply, Consistency},
-    routing::Routes,
+    routing::{InCluster, KnownView, Routes},
 };
 use quorate_entity::{ClusterId, InstanceId, NodeId};
 use quorate_net::transport::{LinkView, Transport, is_up};

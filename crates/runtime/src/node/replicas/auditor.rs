@@ -13,9 +13,9 @@ use crate::{
         audit::{findings, shards, violations},
         events::Feed,
         every_second::every,
-        parts::InCluster,
     },
     replication::Machine as _,
+    routing::InCluster,
 };
 use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;

@@ -8,8 +8,8 @@
 //! The pre-vote keeps both from disturbing a leader that a majority still hears.
 
 use crate::{
-    node::parts::InCluster,
     owner::{ShardHost, Spawner},
+    routing::InCluster,
 };
 use futures::FutureExt as _;
 use quorate_entity::NodeId;

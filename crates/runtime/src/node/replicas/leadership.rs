@@ -4,9 +4,11 @@
 
 use crate::{
     catalog::{Placement, affinity},
-    node::{comparison::compare, every_second::every_second, parts::InCluster, peers::clocks::Comparison},
+    comparison::{Scans, compare},
+    node::{every_second::every_second, peers::clocks::Comparison},
     owner::{FINISH_MAX, ShardHost},
     replication::Capacity,
+    routing::InCluster,
 };
 use futures::future::join_all;
 use parking_lot::RwLock;
@@ -141,7 +143,7 @@ pub async fn drain(member: &InCluster) {
     let router = &member.router;
     let links = member.watch_links();
     let (hosts, started) = (router.hosts(), Instant::now());
-    hosts.iter().for_each(|host| host.note_node_stopping());
+    hosts.iter().for_each(|host| Scans::of(host).note_node_stopping());
     loop {
         let led: Vec<_> = hosts.iter().filter(|h| h.leadership().is_me).collect();
         if led.is_empty() || started.elapsed() >= DRAIN_MAX {

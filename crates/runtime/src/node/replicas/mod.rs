@@ -14,24 +14,22 @@ pub mod leadership;
 pub mod placements;
 
 use super::{
-    comparison,
     events::{self, Feed},
     every_second::every_second,
     lifecycle::Lifecycle,
-    parts::InCluster,
 };
 use crate::{
+    backup::pins::Cuts,
     catalog::{Layouts, Placement, View},
     clock::ClusterClock,
     config::Config,
-    owner::{
-        Parts, Services, ShardHost,
-        comparison::{ScanTurn, Scans},
-        jobs::queues::Queues,
-    },
+    owner::{Setup, ShardHost, jobs::queues::Queues},
     probe::{self, Point},
     replica::{Registry, ShardMachine},
     replication::{Group, Machine, founding::store_voters, quiet::Quiet, tidy_closed},
+    routing::InCluster,
+    services::Services,
+    shard,
 };
 use parking_lot::RwLock;
 use quorate_entity::GroupId;
@@ -53,8 +51,6 @@ pub struct Replicas {
     pub fitting: Arc<Mutex<()>>,
     queues: Queues,
     quiet: Quiet,
-    /// The scans of the replicas take turns through this lock.
-    scan_turn: Arc<ScanTurn>,
     config: Arc<Config>,
     registry: Arc<Registry>,
     services: Services,
@@ -78,7 +74,6 @@ impl Replicas {
             quiet: Quiet::for_node(),
             groups: RwLock::default(),
             fitting: Arc::default(),
-            scan_turn: Arc::default(),
             config,
             registry,
             services,
@@ -100,7 +95,7 @@ impl Replicas {
             match (view.may_hold(member.node, group), member.router.host(group)) {
                 (true, None) => self.open_replica(member, group, view).await?,
                 // A backup from before the switch can still be read to its end.
-                (false, Some(host)) if view.later.layouts.has_retired(group) && host.cuts().is_read() => {}
+                (false, Some(host)) if view.later.layouts.has_retired(group) && Cuts::of(&host).is_read() => {}
                 (false, Some(host)) => self.close_replica(member, &host).await?,
                 (false, None) => self.tidy_closed(group).await?,
                 (true, Some(host)) if host.machine().standing(|standing| standing.needs_reopening) => {
@@ -132,24 +127,19 @@ impl Replicas {
         let group = Arc::new(group);
         self.groups.write().insert(id, group.clone());
         let options = Arc::new(options);
-        let (clock, queues, spawner) = (self.clock.clone(), self.queues.clone(), self.lifecycle.spawner());
-        let services = self.services.clone();
-        let scans = Scans::new(self.scan_turn.clone());
-        let backlog_bytes_max = self.config.backlog_bytes_max(shards, &options);
-        let parts = Parts {
+        let setup = Setup {
             group: group.clone(),
             machine,
+            others: Arc::new(member.router.clone()),
+            backlog_bytes_max: self.config.backlog_bytes_max(shards, &options),
             options,
-            backlog_bytes_max,
-            clock,
-            queues,
-            services,
-            scans,
-            spawner,
+            clock: self.clock.clone(),
+            queues: self.queues.clone(),
+            threads: self.lifecycle.threads.clone(),
+            spawner: self.lifecycle.spawner(),
+            start: shard::session_tasks(member.router.clone(), self.services.clone()),
         };
-        let host = ShardHost::start(parts, Arc::new(member.router.clone()));
-        member.router.add_host(host.clone());
-        host.spawn(comparison::watch(member.clone(), host.clone(), self.config.shard.audit_interval));
+        shard::start_replica(member, setup);
         if let Some(founding) = founding.filter(|_| is_new) {
             self.lifecycle.spawn(elect_first_leader(group.clone(), founding.clone(), member.watch_links()));
         }

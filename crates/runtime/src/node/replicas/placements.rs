@@ -2,10 +2,12 @@
 
 use crate::{
     catalog::{Command, Placement, View},
-    node::{every_second::every, parts::InCluster},
+    hosted,
+    node::every_second::every,
     owner::ShardHost,
     replication::Group,
     request::Consistency,
+    routing::InCluster,
 };
 use quorate_net::transport::is_up;
 use rand::seq::SliceRandom;
@@ -54,7 +56,7 @@ async fn step(member: &InCluster, host: &ShardHost) {
         Ok(Ok(None)) if !group.is_settled_on(&replicas) => {}
         Ok(Ok(None)) if !wanted.is_on(group.me()) => hand_over(member, host, wanted).await,
         // A member that leaves loses its links when its groups have settled, so its actors must finish first.
-        Ok(Ok(None)) if !member.router.hosted().is_empty() && host.awaits_actors() => {}
+        Ok(Ok(None)) if hosted::awaits_actors(&member.router, host) => {}
         Ok(Ok(None)) if view.moving.contains_key(&group.id()) => {
             // Only a node that still leads knows that no other node has changed the voters since.
             if group.read_barrier().await.is_ok() && host.leadership().term == term {
