@@ -1,6 +1,6 @@
 //! Hosted actors and consumers, whose code gets this package's [`Cluster`].
 
-use super::{Builder, Cluster, FeedBatch, Hosted, HostedRef, Hosting};
+use super::{Builder, Cluster, FeedBatch, Hosted, Hosting};
 use std::fmt::Display;
 
 /// The place of one instance of a hosted actor.
@@ -32,7 +32,7 @@ impl Builder {
     /// gets the entities that exist. The cluster stores its progress under `name`.
     ///
     /// The handler runs at the owner of each shard. After an error or a panic, it gets the same changes again. It waits
-    /// until [`Cluster::set_feed`] has turned the feed on for these types.
+    /// until [`Cluster::set_feed`](super::Handle::set_feed) has turned the feed on for these types.
     pub fn consumer<Fut, E: Display>(
         self,
         name: &str,
@@ -44,12 +44,5 @@ impl Builder {
     {
         let types = types.into_iter().map(Into::into).collect();
         self.map_runtime(|runtime| runtime.consume(name, types, move |node, batch| handler(Cluster(node), batch)))
-    }
-}
-
-impl Cluster {
-    /// The hosted actor `id` of type `A`, on whichever node it runs.
-    pub fn actor<A: Hosted>(&self, id: impl Into<String>) -> HostedRef<A> {
-        self.0.actor(id)
     }
 }

@@ -62,7 +62,7 @@ impl Builder {
         self.map_runtime(|runtime| runtime.entity::<E>())
     }
 
-    /// Registers an entity type, and lets the feed of changes show it. [`Cluster::set_feed`] chooses the types that it
+    /// Registers an entity type, and lets the feed of changes show it. [`Cluster::set_feed`](super::Handle::set_feed) chooses the types that it
     /// does show. Do the same on every node.
     pub fn publish<E: quorate_entity::Published>(self) -> Self {
         self.map_runtime(|runtime| runtime.publish::<E>())
@@ -116,7 +116,7 @@ impl Builder {
     }
 
     /// Runs a future in the background on each node, from its start. It is dropped when the node stops, but first gets up
-    /// to 3 s if it has waited for [`Cluster::draining`]. After a panic, `run` is called again.
+    /// to 3 s if it has waited for [`Cluster::draining`](super::Handle::draining). After a panic, `run` is called again.
     pub fn service<Fut>(self, run: impl Fn(Cluster) -> Fut + Send + Sync + 'static) -> Self
     where
         Fut: Future<Output = ()> + Send + 'static,
@@ -150,7 +150,7 @@ impl Builder {
     }
 
     /// Sets the version of the app, such as `env!("CARGO_PKG_VERSION")`. Versions are compared only for equality: see
-    /// [`Cluster::all_members_run`]. Operators see it in the list of members.
+    /// [`Cluster::all_members_run`](super::Handle::all_members_run). Operators see it in the list of members.
     pub fn app_version(self, version: impl Into<String>) -> Self {
         self.map_runtime(|runtime| runtime.app_version(version))
     }
@@ -188,7 +188,7 @@ impl Builder {
     }
 
     /// Starts the cluster. A networked node returns as soon as it runs, which may be before it has joined: see
-    /// [`Cluster::ready`]. An in-process cluster returns when it is ready.
+    /// [`Cluster::ready`](super::Handle::ready). An in-process cluster returns when it is ready.
     ///
     /// With the environment variable `QUORATE_AWAIT_RESTORE=1` and the feature `http`, a node of a new cluster first
     /// serves its own routes at `node.http`, until an operator has restored a backup there.

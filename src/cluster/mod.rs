@@ -16,6 +16,8 @@ pub use app::{App, app};
 pub use builder::Builder;
 pub use handle::Cluster;
 pub use quorate_net::transport::memory::Network;
+pub(crate) use quorate_runtime::Builder as AppBuilder;
+pub use quorate_runtime::Cluster as Handle;
 pub use quorate_runtime::cluster::{
     Answer, AskError, AskOptions, ChangeKind, Changed, ChangesOf, Clock, ClockHand, Consistency, DeadEffect,
     DeadLetterStatus, EffectId, EntityRef, EventsError, Extension, FeedBatch, FeedChange, FeedCursor, FeedError,
@@ -25,11 +27,10 @@ pub use quorate_runtime::cluster::{
     Settling, ShardFeed, Snapshot, StartError, Tap, Tapped, TaskContext, TaskError, TaskQueue, TaskState, TaskStatus,
     Unavailable, Verdict,
 };
-pub(crate) use quorate_runtime::{Builder as AppBuilder, Cluster as AppCluster};
 #[cfg(feature = "http")]
 pub use serve::ServeError;
 
-/// The types of [`Cluster::backup`], [`Cluster::restore`] and [`Builder::salvage`].
+/// The types of [`Handle::backup`], [`Handle::restore`] and [`Builder::salvage`].
 pub mod backup {
     pub use quorate_runtime::cluster::backup::{
         Backup, BackupHeader, BackupReader, BrokenOff, Coverage, DamagedBackup, RestoreError, RestoredBackup, Salvage,

@@ -78,7 +78,7 @@ impl Embedded {
     }
 
     async fn stop(self) {
-        join_all(self.nodes.iter().map(quorate::Cluster::shutdown)).await;
+        join_all(self.nodes.iter().map(|node| node.shutdown())).await;
     }
 }
 
