@@ -62,8 +62,8 @@ impl Builder {
         self.map_runtime(|runtime| runtime.entity::<E>())
     }
 
-    /// Registers an entity type, and lets the feed of changes show it. [`Cluster::set_feed`](super::Handle::set_feed) chooses the types that it
-    /// does show. Do the same on every node.
+    /// Registers an entity type, and lets the feed of changes show it. [`set_feed`](super::Handle::set_feed)
+    /// chooses the types that it does show. Do the same on every node.
     pub fn publish<E: quorate_entity::Published>(self) -> Self {
         self.map_runtime(|runtime| runtime.publish::<E>())
     }
@@ -116,7 +116,8 @@ impl Builder {
     }
 
     /// Runs a future in the background on each node, from its start. It is dropped when the node stops, but first gets up
-    /// to 3 s if it has waited for [`Cluster::draining`](super::Handle::draining). After a panic, `run` is called again.
+    /// to 3 s if it has waited for [`Cluster::draining`](super::Handle::draining). After a panic, `run` is
+    /// called again.
     pub fn service<Fut>(self, run: impl Fn(Cluster) -> Fut + Send + Sync + 'static) -> Self
     where
         Fut: Future<Output = ()> + Send + 'static,

@@ -53,8 +53,8 @@ impl Cluster {
     /// Yours come first, and `http.tokens` do not protect them.
     ///
     /// It drains and stops the node after SIGTERM or SIGINT, when the node has left its cluster, or when
-    /// [`Cluster::shutdown`](super::Handle::shutdown) is called. From this call on, these signals no longer end the process. SIGHUP,
-    /// SIGUSR1 and SIGUSR2 only cause a line in the log.
+    /// [`Cluster::shutdown`](super::Handle::shutdown) is called. From this call on, these signals no longer end the
+    /// process. SIGHUP, SIGUSR1 and SIGUSR2 only cause a line in the log.
     ///
     /// # Errors
     /// [`ServeError`]. End the process then. The node is stopped, unless its drain was cut short.

@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 /// Returns at once unless the node was started for a restore, and `node.http` is free.
 pub(super) async fn serve_until_restored(cluster: &Cluster) -> Result<(), StartError> {
     let address = &cluster.config().node.http;
-    if !cluster.0.is_started_for_restore() || address.is_empty() {
+    if !cluster.is_started_for_restore() || address.is_empty() {
         return Ok(());
     }
     let listener = match TcpListener::bind(address.as_str()).await {
@@ -26,7 +26,7 @@ pub(super) async fn serve_until_restored(cluster: &Cluster) -> Result<(), StartE
     let options = &cluster.mounted().config.http;
     let ended = async {
         tokio::select! {
-            () = cluster.0.until_restored() => {}
+            () = cluster.until_restored() => {}
             () = cluster.left() => {}
         }
     };

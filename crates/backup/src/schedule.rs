@@ -61,7 +61,7 @@ impl Options {
 
 /// Takes backups while this node owns the first shard, until it is dropped.
 pub async fn run(cluster: Cluster, store: Store, options: Options) {
-    cluster.set_backup_interval(options.every);
+    cluster.upkeep().set_backup_interval(options.every);
     let mut tick = tokio::time::interval(options.every.clamp(LOOK_EVERY_MIN, LOOK_EVERY));
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut schedule = Schedule { cluster: &cluster, store: &store, options: &options, pruned: None };
@@ -69,11 +69,11 @@ pub async fn run(cluster: Cluster, store: Store, options: Options) {
         tick.tick().await;
         if owns_first_shard(&cluster) && cluster.check_settings(&KEYS).is_ok() {
             let problem = schedule.turn().await;
-            cluster.report_schedule(problem.as_deref()).await;
+            cluster.upkeep().report_schedule(problem.as_deref()).await;
         } else {
             schedule.pruned = None;
         }
-        let is_failing = cluster.upkeep().backups.failure.is_some();
+        let is_failing = cluster.upkeep().status().backups.failure.is_some();
         metrics::gauge!("quorate_backup_failing").set(f64::from(u8::from(is_failing)));
     }
 }
@@ -116,7 +116,7 @@ impl Schedule<'_> {
         if let Some(Entry { stored: latest, lineage: of, .. }) = latest {
             let taken_at = latest.taken_at.duration_since(UNIX_EPOCH).unwrap_or_default();
             // Another node may have taken it.
-            cluster.report_backup(u64::try_from(taken_at.as_millis()).unwrap_or(u64::MAX)).await;
+            cluster.upkeep().report_backup(u64::try_from(taken_at.as_millis()).unwrap_or(u64::MAX)).await;
             if SystemTime::now().duration_since(latest.taken_at).unwrap_or_default() < options.every {
                 let is_own = of.is_some_and(|of| of.cluster == lineage.cluster);
                 return Ok((lineage, if is_own { latest.taken_at } else { UNIX_EPOCH }));
@@ -125,7 +125,7 @@ impl Schedule<'_> {
         let backup = cluster.backup().await.map_err(|error| Error::Unreadable(error.to_string()))?;
         let added = store.add(backup.unreported().into_stream()).await?;
         let header = &added.contents.header;
-        cluster.report_backup(header.taken_at_ms).await;
+        cluster.upkeep().report_backup(header.taken_at_ms).await;
         tracing::info!(
             name = added.name,
             bytes = added.contents.bytes,

@@ -169,7 +169,7 @@ pub async fn list(
 
 /// True while old backups may stay for longer than `backup.keep`.
 fn do_backups_fail(cluster: &Cluster) -> bool {
-    cluster.upkeep().backups.failure.is_some()
+    cluster.upkeep().status().backups.failure.is_some()
 }
 
 async fn dry_run(cluster: &Cluster, kinds: &Kinds, request: Request) -> Result<List<AffectedEntity>, Problem> {

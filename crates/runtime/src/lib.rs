@@ -14,6 +14,7 @@
 //! | [`config`] | the options of a node |
 //! | `owner` | the work of a shard's owner: entity actors, proposals, outbox, timers, tasks |
 //! | `routing` | finds the owner of an entity, and sends requests there |
+//! | `caller` | takes the requests of apps and operators through admission, and decodes the replies |
 //! | `node` | the daemon: start and stop, roster, replicas, leadership, clocks, disk, health, audit |
 //! | [`cluster`] | what an app calls: builder, handle, entity references, lists, backup |
 //! | `stored` | the rows that the conversion of a backup of format 1 writes |
@@ -24,11 +25,17 @@
 #![cfg_attr(test, allow(clippy::disallowed_methods))]
 
 mod admission;
+mod backup;
+mod caller;
 mod catalog;
 mod clock;
 pub mod cluster;
+mod comparison;
 pub mod config;
 mod features;
+mod feed;
+mod hosted;
+mod inspection;
 mod node;
 mod owner;
 #[cfg(not(simulation))]
@@ -38,6 +45,7 @@ pub mod probe;
 pub mod replica;
 pub mod replication;
 mod request;
+mod resharding;
 mod routing;
 mod stored;
 

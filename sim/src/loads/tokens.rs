@@ -55,7 +55,8 @@ async fn change(client: &Client, change: TokenChange, key: String) {
         let machine = client.draw(0..=client.world.size() as u64 - 1) as usize;
         if let Some(up) = client.world.node(machine) {
             up.cluster.known_tokens();
-            match up.gone.run_until_cancelled(up.cluster.change_tokens(change.clone(), options.clone())).await {
+            let changed = async { up.cluster.tokens().await?.change(change.clone(), options.clone()).await };
+            match up.gone.run_until_cancelled(changed).await {
                 None | Some(Err(AskError::Unavailable(_))) => {}
                 Some(answer) => {
                     client.expect(answer.is_ok(), || format!("{change:?} is answered with {answer:?}"));

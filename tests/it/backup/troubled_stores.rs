@@ -33,7 +33,7 @@ fn make_old(path: &Path) {
 
 /// Runs the turn of a node that has just begun to take daily backups, and waits until the failure has this text.
 async fn turn_reports(cluster: &Cluster, store: &Store, expected: Option<&str>) {
-    let failure = async || cluster.latest_upkeep().await.backups.failure.map(|failure| failure.error);
+    let failure = async || cluster.upkeep().latest_status().await.backups.failure.map(|failure| failure.error);
     assert_eq!(failure().await.is_some(), expected.is_none(), "the turn must change the failure");
     let schedule = tokio::spawn(quorate_backup::run((**cluster).clone(), store.clone(), Options::default()));
     wait_until(&format!("the failure is {expected:?}"), PATIENCE, || async {
@@ -43,7 +43,7 @@ async fn turn_reports(cluster: &Cluster, store: &Store, expected: Option<&str>) 
     .await;
     schedule.abort();
     // A node reports only what differs from its own copy of the catalog.
-    let is_copied = || async { cluster.upkeep().backups.failure.is_some() == expected.is_some() };
+    let is_copied = || async { cluster.upkeep().status().backups.failure.is_some() == expected.is_some() };
     wait_until("the node has read the catalog", PATIENCE, is_copied).await;
 }
 

@@ -6,7 +6,6 @@ use super::{
     tokens::{ADMIN, ask, change, create_token, with_stored_tokens},
 };
 use quorate::{Cluster, prelude::*};
-use quorate_runtime::cluster::inspector::Inspector;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -82,7 +81,7 @@ pub async fn rejected_tell_is_recorded(cluster: &Cluster) -> bool {
     let sender = cluster.entity::<Account>("sender");
     _ = sender.ask(Command::Open).await;
     _ = sender.ask(Command::Pay { to: "missing".into(), amount: 1 }).await;
-    let inspector = Inspector::of(cluster, Account::TYPE).expect("it is registered");
+    let inspector = cluster.inspector(Account::TYPE).await.expect("it is registered");
     inspector.refusals("missing").await.is_ok_and(|refusals| !refusals.rejected_tells.is_empty())
 }
 

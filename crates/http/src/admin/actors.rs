@@ -91,7 +91,12 @@ pub async fn actors(State(api): State<Api>, uri: Uri) -> Result<Json<List<ActorV
         Some(key) => key.split_once('/').ok_or_else(|| invalid("starting_after", "must be the `key` of an entry"))?,
         None => ("", ""),
     };
-    let page = api.cluster.list_actors(ActorQuery { after: (name.into(), id.into()), only_failed, limit }).await?;
+    let page = api
+        .cluster
+        .all_actors()
+        .await?
+        .list(ActorQuery { after: (name.into(), id.into()), only_failed, limit })
+        .await?;
     let members = api.cluster.members();
     let data = page.data.into_iter().map(|actor| view(actor, &members)).collect();
     Ok(Json(List { data, has_more: page.has_more }))
@@ -120,7 +125,7 @@ pub async fn restart(
 ) -> Result<Json<RestartedActor>, Problem> {
     change.conditions.refuse_version("an actor has no version")?;
     let key = format!("{name}/{id}");
-    if !change.api.cluster.restart_actor(&name, &id, change.ask_options().idempotency).await? {
+    if !change.api.cluster.all_actors().await?.restart(&name, &id, change.ask_options().idempotency).await? {
         return Err(Problem::not_found("hosted actor", &key));
     }
     Ok(Json(RestartedActor { key }))

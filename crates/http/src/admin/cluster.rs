@@ -126,11 +126,12 @@ pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithL
     params.finish()?;
     let cluster = &api.cluster;
     let (lagging_replicas, unreadable, upkeep) = if wants_lag {
+        let upkeep = cluster.upkeep();
         let (lagging, unreadable, upkeep) =
-            tokio::join!(lagging_replicas(cluster), rollout::unreadable(cluster), cluster.latest_upkeep());
+            tokio::join!(lagging_replicas(cluster), rollout::unreadable(cluster), upkeep.latest_status());
         (Some(lagging), Some(unreadable.into_iter().map(UnreadableValue::from).collect()), upkeep)
     } else {
-        (None, None, cluster.upkeep())
+        (None, None, cluster.upkeep().status())
     };
     let now_ms = cluster.now_ms();
     let certificates: Vec<_> = upkeep.certificates.iter().map(|one| MemberCertificate::of(one, now_ms)).collect();
@@ -138,10 +139,7 @@ pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithL
     let hold = cluster.hold_status().await.map(SeenHold::from);
     let nodes = cluster.members().iter().filter(|member| !member.leaving).count();
     let growing_to = cluster.growing_to();
-    let mut warnings = cluster.network_warnings();
-    warnings.extend(cluster.refusal_warnings());
-    warnings.extend(cluster.disk_warning());
-    warnings.extend(cluster.restore_warning());
+    let mut warnings = cluster.warnings();
     warnings.extend(too_many_nodes(nodes, &cluster.shards()).filter(|_| growing_to.is_none()));
     warnings.extend(certificate_warnings(&certificates));
     warnings.extend(backups.warning());
@@ -388,7 +386,8 @@ async fn set_stopped(
     change.conditions.refuse_version("an entity is stopped and resumed at any version")?;
     let id = entity_id(&entity_type, id)?;
     let idempotency = change.ask_options().idempotency;
-    let changed = change.api.cluster.set_stopped((&entity_type, &id), stopped, idempotency).await;
+    let inspector = change.api.cluster.inspector(&entity_type).await?;
+    let changed = inspector.set_stopped(&id, stopped, idempotency).await;
     let resolved = changed.map_err(|error| Problem::of_ask(error, |never| match never {}))?;
     let key = EntityKey { entity_type: entity_type.into(), id: id.into() };
     let mut response = Json(StoppedEntity { key, stopped }).into_response();

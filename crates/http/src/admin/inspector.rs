@@ -160,8 +160,8 @@ impl From<RejectedTell> for InspectedRejection {
 )]
 pub async fn types(State(api): State<Api>, uri: Uri) -> Result<Json<List<InspectedType>>, Problem> {
     Params::none(&uri)?;
-    let show = |one: Inspector<'_>| InspectedType { name: one.entity_type(), takes_commands: one.takes_commands() };
-    Ok(Json(List { data: Inspector::all(&api.cluster).into_iter().map(show).collect(), has_more: false }))
+    let show = |(name, takes_commands)| InspectedType { name, takes_commands };
+    Ok(Json(List { data: api.cluster.entity_types().into_iter().map(show).collect(), has_more: false }))
 }
 
 /// List the entities of a type.
@@ -187,7 +187,7 @@ pub async fn ids(
     if let Some(Err(error)) = after.as_deref().map(EntityKey::check_id) {
         return Err(invalid("starting_after", format!("is no id of this list; {error}")));
     }
-    let page = upgraded_inspector(&api.cluster, &entity_type)?.ids(after.as_deref(), limit).await?;
+    let page = upgraded_inspector(&api.cluster, &entity_type).await?.ids(after.as_deref(), limit).await?;
     let data = page.data.into_iter().map(|listed| InspectedId { id: listed.id, version: listed.version }).collect();
     Ok(Json(List { data, has_more: page.has_more }))
 }
@@ -221,7 +221,7 @@ pub async fn events(
     let after = params.number("starting_after", 0..=SEQUENCE_MAX)?.unwrap_or(0);
     params.finish()?;
     let id = entity_id(&entity_type, id)?;
-    let page = Inspector::of(&api.cluster, &entity_type)?.events(&id, after, limit).await?;
+    let page = api.cluster.inspector(&entity_type).await?.events(&id, after, limit).await?;
     if after == 0 && page.data.is_empty() {
         return Err(Problem::not_found(&entity_type, &id));
     }
@@ -249,7 +249,7 @@ pub async fn pending(
 ) -> Result<Json<InspectedWork>, Problem> {
     Params::none(&uri)?;
     let id = entity_id(&entity_type, id)?;
-    let inspector = upgraded_inspector(&api.cluster, &entity_type)?;
+    let inspector = upgraded_inspector(&api.cluster, &entity_type).await?;
     // A tell that is rejected between the two reads is then in both lists, and not in none.
     let pending = inspector.pending(&id).await?;
     let refusals = inspector.refusals(&id).await?;
@@ -292,7 +292,7 @@ pub async fn send(
     Params::none(&uri)?;
     let id = entity_id(&entity_type, id)?;
     // A command in JSON can have any variant, also one that the last release cannot read.
-    let inspector = upgraded_inspector(&api.cluster, &entity_type)?;
+    let inspector = upgraded_inspector(&api.cluster, &entity_type).await?;
     let sent = inspector.send(&id, &body.bytes, conditions.ask_options(&body.bytes, &api.options)).await;
     let answer = sent.map_err(|error| match error {
         AskError::Unavailable(Unavailable::Invalid { detail }) => {
@@ -306,12 +306,12 @@ pub async fn send(
 
 /// The rejected tells for the response with an entity's state. `None` if it has none, or if they cannot be read now.
 pub(super) async fn rejected_tells(cluster: &Cluster, entity_type: &str, id: &str) -> Option<Vec<InspectedRejection>> {
-    let tells = upgraded_inspector(cluster, entity_type).ok()?.refusals(id).await.ok()?.rejected_tells;
+    let tells = upgraded_inspector(cluster, entity_type).await.ok()?.refusals(id).await.ok()?.rejected_tells;
     (!tells.is_empty()).then(|| tells.into_iter().map(Into::into).collect())
 }
 
-fn upgraded_inspector<'a>(cluster: &'a Cluster, entity_type: &str) -> Result<Inspector<'a>, Problem> {
-    let inspector = Inspector::of(cluster, entity_type)?;
+async fn upgraded_inspector(cluster: &Cluster, entity_type: &str) -> Result<Inspector, Problem> {
+    let inspector = cluster.inspector(entity_type).await?;
     cluster.require(Feature::Inspector)?;
     Ok(inspector)
 }

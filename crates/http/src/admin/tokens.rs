@@ -127,7 +127,7 @@ pub async fn create(Path(name): Path<String>, change: Change<CreateToken>) -> Re
 pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<ListedToken>>, Problem> {
     Params::none(&uri)?;
     let mut data = Vec::new();
-    for TokenEntry { token, is_suspended } in api.cluster.stored_tokens().await? {
+    for TokenEntry { token, is_suspended } in api.cluster.tokens().await?.stored().await? {
         data.push(ListedToken {
             token: TokenView::of(&token),
             stored: true,
@@ -193,7 +193,7 @@ async fn store(name: &str, change: Change<TokenChange>) -> Result<(), Problem> {
     if is_configured && matches!(value, TokenChange::Create(..)) {
         return Err(configured());
     }
-    api.cluster.change_tokens(value, options).await.map_err(|error| {
+    api.cluster.tokens().await?.change(value, options).await.map_err(|error| {
         Problem::of_ask(error, |refusal| match refusal {
             TokenRefusal::NotFound(_) if is_configured => configured(),
             TokenRefusal::NotFound(_) => Problem::not_found("token", name),

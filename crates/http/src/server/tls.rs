@@ -63,7 +63,7 @@ pub(crate) fn watch_certificate(cluster: &Cluster, options: &Options) {
     let Some(path) = options.certificate_file.clone() else { return };
     let options = options.clone();
     let is_usable = Box::new(move || Tls::open(&options).is_ok());
-    cluster.watch_certificate(CertificateKind::Https, PemFile { key: CERTIFICATE, path }, is_usable);
+    cluster.certificates().watch(CertificateKind::Https, PemFile { key: CERTIFICATE, path }, is_usable);
 }
 
 fn load(certificate: &PemFile, key: &PemFile) -> Result<Loaded, String> {

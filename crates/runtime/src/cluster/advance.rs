@@ -1,16 +1,15 @@
-//! [`Cluster::advance`]: lets time pass in a test, and waits for all that becomes due.
+//! Lets time pass in a test, and waits for all that becomes due.
 
-use super::handle::Cluster;
 use crate::{
     clock::{Clock, millis},
+    node::Node,
     replica::{
         Registry,
         applied::{AppliedState, Delivery, Outgoing},
     },
-    request::Unavailable,
 };
 use quorate_entity::{GroupId, Retry};
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// Maximum real time for the effects that are due at one point in time.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -25,50 +24,26 @@ struct Backlog {
     first: Option<(u64, String)>,
 }
 
-impl Cluster {
-    /// Lets time pass in a [`Cluster::in_memory`], and returns when all that was due has settled: timers, tells,
-    /// attempts of tasks, and the effects that they lead to. The clock stops at each timer on its way, so a timer that
-    /// sets the next one fires for each period. It does not wait for tasks that workers outside the cluster do.
-    ///
-    /// Real time passes as well. With [`Duration::ZERO`], it only waits, for example after
-    /// [`ClockHand::advance`](super::ClockHand::advance).
-    ///
-    /// # Panics
-    /// If the clock cannot be moved: other kinds of cluster need a [`Clock::movable`], and all nodes in this process.
-    /// Also if an effect is still due after 30 seconds, such as a tell that its receiver refuses.
-    pub async fn advance(&self, by: Duration) {
-        let nodes: Vec<_> = (0..self.members_in_process()).map(|index| self.on_node(index)).collect();
-        let clocks: Vec<_> = nodes.iter().map(|node| node.node().clock.machine().clone()).collect();
-        assert!(clocks.iter().all(Clock::is_movable), "`advance` needs `Cluster::in_memory` or a `Clock::movable`");
-        let now_ms = || nodes.iter().map(Self::now_ms).max().unwrap_or_default();
-        let mut reached_ms = now_ms();
-        let until_ms = reached_ms.saturating_add(millis(by));
-        loop {
-            let next_ms = settle(&nodes, reached_ms).await.unwrap_or_else(|waits_for| {
-                panic!("the cluster has not settled within {SETTLE_TIMEOUT:?}: it waits for {waits_for}")
-            });
-            if reached_ms == until_ms {
-                return;
-            }
-            reached_ms = next_ms.unwrap_or(u64::MAX).min(until_ms);
-            Clock::advance_all(&clocks, reached_ms.saturating_sub(now_ms()));
+pub async fn advance(nodes: &[Arc<Node>], by: Duration) {
+    let clocks: Vec<_> = nodes.iter().map(|node| node.clock.machine().clone()).collect();
+    assert!(clocks.iter().all(Clock::is_movable), "`advance` needs `Cluster::in_memory` or a `Clock::movable`");
+    let now_ms = || nodes.iter().map(|node| node.clock.now_ms()).max().unwrap_or_default();
+    let mut reached_ms = now_ms();
+    let until_ms = reached_ms.saturating_add(millis(by));
+    loop {
+        let next_ms = settle(nodes, reached_ms).await.unwrap_or_else(|waits_for| {
+            panic!("the cluster has not settled within {SETTLE_TIMEOUT:?}: it waits for {waits_for}")
+        });
+        if reached_ms == until_ms {
+            return;
         }
-    }
-
-    /// Waits as [`Cluster::advance`] does, but moves no clock. Returns the time of the next timer or attempt, in
-    /// milliseconds since the epoch. All nodes must be in this process.
-    ///
-    /// # Errors
-    /// An effect is still due after 30 seconds.
-    pub async fn settle(&self) -> Result<Option<u64>, Unavailable> {
-        let nodes: Vec<_> = (0..self.members_in_process()).map(|index| self.on_node(index)).collect();
-        let settled = settle(&nodes, self.now_ms()).await;
-        settled.map_err(|waits_for| Unavailable::Overloaded { limit: format!("the time to wait for {waits_for}") })
+        reached_ms = next_ms.unwrap_or(u64::MAX).min(until_ms);
+        Clock::advance_all(&clocks, reached_ms.saturating_sub(now_ms()));
     }
 }
 
 /// Waits until nothing is due at `at_ms`. Returns the time of the next effect. The error names an effect that stays due.
-async fn settle(nodes: &[Cluster], at_ms: u64) -> Result<Option<u64>, String> {
+pub async fn settle(nodes: &[Arc<Node>], at_ms: u64) -> Result<Option<u64>, String> {
     let mut waits_for = String::from("a shard without an owner");
     let settled = async {
         let mut before = None;
@@ -90,9 +65,9 @@ async fn settle(nodes: &[Cluster], at_ms: u64) -> Result<Option<u64>, String> {
 }
 
 /// The backlog of each shard, as its owner has applied it. `None` if a shard has no owner.
-async fn backlogs(nodes: &[Cluster]) -> Option<BTreeMap<u16, Backlog>> {
+async fn backlogs(nodes: &[Arc<Node>]) -> Option<BTreeMap<u16, Backlog>> {
     let mut found = BTreeMap::new();
-    let hosts: Vec<_> = nodes.iter().flat_map(|node| node.node().hosts()).collect();
+    let hosts: Vec<_> = nodes.iter().flat_map(|node| node.hosts()).collect();
     for host in hosts {
         let (group, machine) = (host.group().id(), host.machine());
         if group != GroupId::CATALOG && host.leading().await.is_ok() {

@@ -1,19 +1,19 @@
-//! Finds the ends of the certificates that this node uses, and reports them to the catalog.
+//! Finds the ends of the certificates that this node uses.
 
-use super::Cluster;
-use crate::catalog::{CertificateEnds, CertificateKind, Report};
+use crate::{
+    catalog::{CertificateEnds, CertificateKind},
+    config::Config,
+};
 use parking_lot::Mutex;
 use quorate_net::{
     files::pem::{Leaf, PemFile},
     transport::tls::Tls,
 };
-use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
-
-const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 /// The files of this node's certificates.
 #[derive(Default)]
-struct Watched(Mutex<BTreeMap<(CertificateKind, PathBuf), Arc<Certificate>>>);
+pub struct Certificates(Mutex<BTreeMap<(CertificateKind, PathBuf), Arc<Certificate>>>);
 
 struct Certificate {
     kind: CertificateKind,
@@ -23,26 +23,20 @@ struct Certificate {
     end: Mutex<Option<u64>>,
 }
 
-impl Cluster {
+impl Certificates {
     /// Lets operators see the end of a certificate. A node keeps its old certificate while it cannot use the new files,
     /// so a changed file counts only if `is_usable` returns `true`.
-    #[doc(hidden)]
-    pub fn watch_certificate(
-        &self,
-        kind: CertificateKind,
-        file: PemFile,
-        is_usable: Box<dyn Fn() -> bool + Send + Sync>,
-    ) {
+    pub fn watch(&self, kind: CertificateKind, file: PemFile, is_usable: Box<dyn Fn() -> bool + Send + Sync>) {
         let key = (kind, file.path.clone());
         let certificate = Certificate { kind, file, is_usable, end: Mutex::default() };
         certificate.read_again();
-        self.local::<Watched>().0.lock().entry(key).or_insert_with(|| Arc::new(certificate));
+        self.0.lock().entry(key).or_insert_with(|| Arc::new(certificate));
     }
 
     /// The ends of this node's certificates. Of several certificates of one kind, the first to end counts.
-    pub(super) fn own_certificates(&self) -> CertificateEnds {
+    pub(super) fn ends(&self) -> CertificateEnds {
         let mut ends = CertificateEnds::new();
-        for certificate in self.watched_certificates() {
+        for certificate in self.all() {
             if let Some(end) = *certificate.end.lock() {
                 ends.entry(certificate.kind).and_modify(|first| *first = end.min(*first)).or_insert(end);
             }
@@ -50,41 +44,33 @@ impl Cluster {
         ends
     }
 
-    /// Runs until the node stops.
-    pub(super) async fn report_certificates(self) {
-        self.watch_link_certificates();
-        loop {
-            // The pause comes first, because the HTTP interface adds its certificate after the start.
-            tokio::time::sleep(CHECK_INTERVAL).await;
-            let watched = self.watched_certificates();
-            if !watched.is_empty() {
-                // A disk that hangs must block only this task.
-                let read = tokio::task::spawn_blocking(move || watched.iter().for_each(|one| one.read_again()));
-                if let Err(error) = read.await {
-                    tracing::error!("the certificates cannot be checked: {error}");
-                }
-            }
-            if let Some(me) = self.node().member_id() {
-                self.report(Report::Certificates(me, self.own_certificates())).await;
-            }
+    pub(super) async fn read_again(&self) {
+        let watched = self.all();
+        if watched.is_empty() {
+            return;
+        }
+        // A disk that hangs must block only this task.
+        let read = tokio::task::spawn_blocking(move || watched.iter().for_each(|one| one.read_again()));
+        if let Err(error) = read.await {
+            tracing::error!("the certificates cannot be checked: {error}");
         }
     }
 
-    fn watch_link_certificates(&self) {
-        let options = &self.config().transport.tls;
+    pub(super) fn watch_links(&self, config: &Config) {
+        let options = &config.transport.tls;
         for (kind, key, path) in [
             (CertificateKind::Links, "transport.tls.certificate_file", &options.certificate_file),
             (CertificateKind::Authority, "transport.tls.ca_file", &options.ca_file),
         ] {
             let Some(path) = path.clone() else { continue };
             let options = options.clone();
-            let name = self.name().to_owned();
-            self.watch_certificate(kind, PemFile { key, path }, Box::new(move || Tls::open(&options, &name).is_ok()));
+            let name = config.node.name.clone();
+            self.watch(kind, PemFile { key, path }, Box::new(move || Tls::open(&options, &name).is_ok()));
         }
     }
 
-    fn watched_certificates(&self) -> Vec<Arc<Certificate>> {
-        self.local::<Watched>().0.lock().values().cloned().collect()
+    fn all(&self) -> Vec<Arc<Certificate>> {
+        self.0.lock().values().cloned().collect()
     }
 }
 

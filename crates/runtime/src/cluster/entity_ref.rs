@@ -1,35 +1,34 @@
 //! [`EntityRef`]: the address of one entity.
 
 mod events;
-mod history;
 mod once;
 mod settle;
 
 pub use events::EventsError;
-pub(super) use history::History;
 pub use settle::Settling;
 
-use super::{
-    handle::Cluster,
-    steps::Step,
-    types::{Answer, AskError, AskOptions, Recorded, Snapshot},
-};
+use super::handle::Cluster;
 use crate::{
-    admission::{self, Work},
+    admission,
+    caller::{
+        Answer, AskError, AskOptions, Recorded, Snapshot,
+        entity::{Call, encode, failed, key, request},
+    },
     clock::deadline_after,
     request::{
-        CausalChain, Cause, CommandReply, CommandRequest, Consistency, HISTORY_CUT_BYTES_MIN, HISTORY_EVENTS_MAX,
-        Idempotency, Query, QueryReply, QueryRequest, StoredEvent, StoredState, Unavailable,
+        Consistency, HISTORY_CUT_BYTES_MIN, HISTORY_EVENTS_MAX, Query, QueryReply, QueryRequest, StoredEvent,
+        Unavailable,
     },
     routing::Router,
 };
-use futures::future::BoxFuture;
-use metrics::{counter, histogram};
-use quorate_entity::{Condition, Entity, EntityKey, ShardId, Versioned, codec, decode_event, encode_command};
+use quorate_entity::{Condition, Entity, Versioned, codec, decode_event};
 use quorate_net::__private::supervision::guard;
-use quorate_telemetry::Traceparent;
-use serde::de::DeserializeOwned;
 use std::{marker::PhantomData, time::Duration};
+
+/// Length of one step of a long wait for a change.
+const STEP: Duration = Duration::from_secs(5);
+/// Owners count the time of a wait in milliseconds.
+const TICK: Duration = Duration::from_millis(1);
 
 /// The address of one entity. Cheap to create and to clone. Like the [`Cluster`] that it comes from, it keeps the node running.
 pub struct EntityRef<E> {
@@ -88,67 +87,23 @@ impl<E: Entity> EntityRef<E> {
         condition: Option<&Condition>,
         is_done: &mut bool,
     ) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
-        let (request, timeout) = self.request(command, options)?;
+        let timeout = options.timeout.unwrap_or(self.cluster.command_timeout());
+        let request = request::<E>(&self.id, command, options)?;
         let started = tokio::time::Instant::now();
         let router = self.cluster.node().router(timeout).await?;
-        let key = request.key.clone();
-        let step = self.begin_step(&router, "ask", &key, timeout.saturating_sub(started.elapsed())).await?;
-        let span = tracing::debug_span!("ask", entity = %request.key);
-        let asked = command_if(&router, request, condition, timeout.saturating_sub(started.elapsed()));
-        admission::add_change();
-        let reply = Traceparent::run(None, span, asked).await;
-        if let CommandReply::Unavailable(why) = &reply {
-            step.note_error(why);
-        }
-        *is_done = matches!(reply, CommandReply::Done { .. });
-        if !*is_done && !matches!(reply, CommandReply::Unknown) {
-            admission::remove_change();
-        }
-        counted::<E>(understand::<E>(reply, &router, &key), started.elapsed())
+        self.call(&router).command(request, condition, started, timeout, is_done).await
     }
 
-    async fn begin_step(
-        &self,
-        router: &Router,
-        verb: &str,
-        key: &EntityKey,
-        timeout: Duration,
-    ) -> Result<Step, Unavailable> {
-        // The step itself reports a `placement` that panics.
-        let work = Work { verb, name: E::TYPE, group: router.group_of(key).ok() };
-        self.cluster.begin_step(router, work, timeout).await
-    }
-
-    /// Sends a query that does not wait for a change.
-    async fn query(&self, query: Query, consistency: Consistency) -> Result<(Router, QueryReply), Unavailable> {
-        let (router, timeout) = self.open().await?;
-        let key = self.key()?;
-        let started = tokio::time::Instant::now();
-        let _step = self.begin_step(&router, "read", &key, timeout).await?;
-        let request = QueryRequest { key, query, consistency };
-        let reply = router.query(request, timeout.saturating_sub(started.elapsed())).await?;
-        admission::memory::count_read(reply.bytes())?;
-        Ok((router, reply))
-    }
-
-    /// The request for a command, and its time limit.
-    fn request(&self, command: Versioned, options: AskOptions) -> Result<(CommandRequest, Duration), Unavailable> {
-        check_idempotency(options.idempotency.as_ref())?;
-        let request = CommandRequest {
-            idempotency: options.idempotency,
-            if_version: options.if_version,
-            ..CommandRequest::new(self.key()?, command, Cause::Client, CausalChain::default())
-        };
-        Ok((request, options.timeout.unwrap_or(self.cluster.node().config().shard.command_timeout)))
+    pub(super) fn call<'a>(&'a self, router: &'a Router) -> Call<'a, E> {
+        let Self { cluster, id, .. } = self;
+        let timeout = cluster.command_timeout();
+        Call { door: &cluster.node().door, is_client: cluster.is_client, router, id, timeout, entity: PhantomData }
     }
 
     /// The entity's state; the default state at version 0 if it has no events.
     pub async fn state(&self, consistency: Consistency) -> Result<Snapshot<E::State>, Unavailable> {
-        let (router, reply) = self.query(Query::State, consistency).await?;
-        match reply {
-            QueryReply::State(stored) => self.snapshot(&router, stored, consistency).await,
-            _ => Err(Unavailable::unexpected_reply()),
-        }
+        let (router, _) = self.cluster.way().await?;
+        self.call(&router).state(consistency).await
     }
 
     /// Events after number `after`, oldest first, at most `limit` (and at most 1,000). A shorter result is the end of the
@@ -170,7 +125,8 @@ impl<E: Entity> EntityRef<E> {
         consistency: Consistency,
     ) -> Result<Vec<StoredEvent>, Unavailable> {
         let limit = u32::try_from(limit).unwrap_or(u32::MAX);
-        match self.query(Query::History { after, limit }, consistency).await?.1 {
+        let (router, _) = self.cluster.way().await?;
+        match self.call(&router).query(Query::History { after, limit }, consistency).await? {
             QueryReply::History(stored) => Ok(stored),
             _ => Err(Unavailable::unexpected_reply()),
         }
@@ -202,7 +158,7 @@ impl<E: Entity> EntityRef<E> {
     pub async fn changed(&self, after: u64, timeout: Duration) -> Result<Snapshot<E::State>, Unavailable> {
         let (router, reply) = self.wait(after, timeout, |timeout_ms| Query::Changed { after, timeout_ms }).await?;
         match reply {
-            QueryReply::State(stored) => self.snapshot(&router, stored, Consistency::Linearizable).await,
+            QueryReply::State(stored) => self.call(&router).snapshot(stored, Consistency::Linearizable).await,
             QueryReply::Erased => Box::pin(self.state(Consistency::Linearizable)).await,
             _ => Err(Unavailable::unexpected_reply()),
         }
@@ -241,11 +197,11 @@ impl<E: Entity> EntityRef<E> {
         let deadline = deadline_after(timeout);
         let mut seen = 0;
         loop {
-            let (router, margin) = self.open().await?;
+            let (router, margin) = self.cluster.way().await?;
             let left = deadline.saturating_duration_since(tokio::time::Instant::now());
             let step = left.min(STEP);
             let query = query(u64::try_from(step.as_millis()).unwrap_or(u64::MAX));
-            let request = QueryRequest { key: self.key()?, query, consistency: Consistency::Linearizable };
+            let request = QueryRequest { key: key::<E>(&self.id)?, query, consistency: Consistency::Linearizable };
             let reply = router.query(request, step + margin).await?;
             let is_new = match &reply {
                 QueryReply::State(stored) => {
@@ -262,47 +218,6 @@ impl<E: Entity> EntityRef<E> {
         }
     }
 
-    async fn open(&self) -> Result<(Router, Duration), Unavailable> {
-        let timeout = self.cluster.node().config().shard.command_timeout;
-        Ok((self.cluster.node().router(timeout).await?, timeout))
-    }
-
-    fn key(&self) -> Result<EntityKey, Unavailable> {
-        let key = EntityKey::new(E::TYPE, self.id.as_str());
-        key.map_err(|e| Unavailable::Invalid { detail: e.to_string() })
-    }
-
-    pub(super) async fn snapshot(
-        &self,
-        router: &Router,
-        stored: StoredState,
-        consistency: Consistency,
-    ) -> Result<Snapshot<E::State>, Unavailable> {
-        let StoredState { state, version, applied_index, .. } = stored;
-        let decode = |state: Versioned| guard("decode", E::TYPE, || codec::decode_as::<E, _>("state", &state.bytes));
-        let state = match state.filter(|state| state.version == E::STATE_VERSION).map(decode) {
-            Some(Ok(Ok(state))) => state,
-            // The entity has no events, or the owner runs another build, or cannot encode the state.
-            _ => Box::pin(self.refold(router, version, consistency)).await?,
-        };
-        Ok(Snapshot { state, version, applied_index })
-    }
-
-    /// Computes the state from the history here.
-    async fn refold(&self, router: &Router, version: u64, consistency: Consistency) -> Result<E::State, Unavailable> {
-        let mut state = guard("default", E::TYPE, E::State::default).map_err(|_| self.failed())?;
-        if version > 0 {
-            let timeout = self.cluster.node().config().shard.command_timeout;
-            let key = self.key()?;
-            // A list can have an entity whose `placement` panics in this build. That is no fault of the request.
-            router.group_of(&key).map_err(|_| self.failed())?;
-            let history = History { router, key: &key, consistency, timeout };
-            let mut evolve = |event: &Versioned| decode_event::<E>(event).map(|event| E::evolve(&mut state, &event));
-            history.fold(version, &mut evolve).await?;
-        }
-        Ok(state)
-    }
-
     fn recorded(&self, stored: Vec<StoredEvent>) -> Result<Vec<Recorded<E::Event>>, Unavailable> {
         let recorded = stored.into_iter().map(|stored| {
             let event = decode_event::<E>(&stored.event)?;
@@ -310,124 +225,6 @@ impl<E: Entity> EntityRef<E> {
         });
         let decoded = guard("decode", E::TYPE, || recorded.collect::<Result<_, codec::Error>>());
         let too_old = |error| Unavailable::caller_too_old(format_args!("{}/{}", E::TYPE, self.id), error);
-        decoded.map_err(|_| self.failed())?.map_err(too_old)
+        decoded.map_err(|_| failed::<E>(&self.id))?.map_err(too_old)
     }
-
-    /// The error after a panic of the entity's code on this node.
-    pub(super) fn failed(&self) -> Unavailable {
-        Unavailable::EntityFailed { key: format!("{}/{}", E::TYPE, self.id) }
-    }
-}
-
-/// Sends a command. The owner compares one version, so if it refuses at another one for which `condition` holds, the
-/// command is sent again for that version.
-fn command_if<'a>(
-    router: &'a Router,
-    mut request: CommandRequest,
-    condition: Option<&'a Condition>,
-    timeout: Duration,
-) -> BoxFuture<'a, CommandReply> {
-    let Some(condition) = condition.filter(|_| request.if_version.is_some()) else {
-        return router.command(request, timeout);
-    };
-    let started = tokio::time::Instant::now();
-    Box::pin(async move {
-        loop {
-            match router.command(request.clone(), timeout.saturating_sub(started.elapsed())).await {
-                CommandReply::VersionMismatch { actual } if condition.holds(actual) => {
-                    request.if_version = Some(actual)
-                }
-                reply => return reply,
-            }
-            // The last attempt needs time, too: without an answer, its outcome would be unknown.
-            let now = tokio::time::Instant::now();
-            let time_left = timeout.saturating_sub(now - started).max(router.extend_for_switch(now) - now);
-            if time_left <= timeout / 2 {
-                let limit = "the time for a condition on an entity that keeps changing".into();
-                return CommandReply::Unavailable(Unavailable::Overloaded { limit });
-            }
-        }
-    })
-}
-
-fn encode<E: Entity>(command: impl Into<E::Command>) -> Result<Versioned, Unavailable> {
-    encode_command::<E>(&command.into()).map_err(invalid)
-}
-
-pub(super) fn check_idempotency(idempotency: Option<&Idempotency>) -> Result<(), Unavailable> {
-    let fits = |key: &str| (1..=255).contains(&key.len()) && key.bytes().all(|b| b.is_ascii_graphic());
-    match idempotency {
-        Some(given) if !fits(&given.key) => {
-            Err(Unavailable::Invalid { detail: "an idempotency key has 1 to 255 visible ASCII characters".into() })
-        }
-        _ => Ok(()),
-    }
-}
-
-/// Length of one step of a long wait for a change.
-const STEP: Duration = Duration::from_secs(5);
-/// Owners count the time of a wait in milliseconds.
-const TICK: Duration = Duration::from_millis(1);
-
-fn understand<E: Entity>(
-    reply: CommandReply,
-    router: &Router,
-    key: &EntityKey,
-) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
-    let shard = || router.group_of(key).map_or(ShardId(0), |group| group.shard());
-    let rejection =
-        |bytes: &[u8]| decode::<E, _>("rejection", bytes).map_err(|why| Unavailable::caller_too_old(key, why));
-    match reply {
-        CommandReply::Done { reply, version, replayed, receipt } => match decode::<E, _>("reply", &reply) {
-            Ok(reply) => Ok(Answer { reply, version, replayed, receipt }),
-            // Every other error would say that nothing has happened.
-            Err(error) => {
-                tracing::error!(entity = %key, error, "a command has taken effect, but this build cannot read its reply");
-                Err(Unavailable::OutcomeUnknown { shard: shard() }.into())
-            }
-        },
-        CommandReply::Rejected(bytes) => Err(AskError::Rejected(rejection(&bytes)?)),
-        CommandReply::RejectedBefore(bytes) => Err(AskError::RejectedBefore(rejection(&bytes)?)),
-        CommandReply::IdempotencyKeyReused => Err(AskError::IdempotencyKeyReused),
-        CommandReply::VersionMismatch { actual } => Err(AskError::VersionMismatch { actual }),
-        CommandReply::Unavailable(why) => Err(why.into()),
-        CommandReply::Unknown => Err(Unavailable::OutcomeUnknown { shard: shard() }.into()),
-        CommandReply::NotOwner { .. }
-        | CommandReply::TryAgain
-        | CommandReply::Duplicate
-        | CommandReply::PartlyRead { .. } => Err(Unavailable::NoQuorum { shard: shard() }.into()),
-    }
-}
-
-fn decode<E: Entity, T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, String> {
-    let decoded = guard("decode", E::TYPE, || codec::decode_as::<E, T>(what, bytes));
-    decoded.map_err(|_| format!("the decoding of its {what} has panicked"))?.map_err(|error| error.to_string())
-}
-
-/// Records the outcome and the duration of a command in the metrics.
-fn counted<E: Entity>(
-    answer: Result<Answer<E::Reply>, AskError<E::Rejection>>,
-    took: Duration,
-) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
-    let outcome = answer.as_ref().err().map_or("done", outcome_label);
-    counter!("quorate_commands_total", "type" => E::TYPE, "outcome" => outcome).increment(1);
-    histogram!("quorate_command_seconds", "type" => E::TYPE).record(took.as_secs_f64());
-    answer
-}
-
-fn outcome_label<R>(error: &AskError<R>) -> &'static str {
-    match error {
-        AskError::Rejected(_) | AskError::RejectedBefore(_) => "rejected",
-        AskError::IdempotencyKeyReused => "key_reused",
-        AskError::VersionMismatch { .. } => "version_mismatch",
-        AskError::Unavailable(Unavailable::NoQuorum { .. }) => "no_quorum",
-        AskError::Unavailable(Unavailable::OutcomeUnknown { .. }) => "unknown",
-        AskError::Unavailable(Unavailable::Held) => "held",
-        AskError::Unavailable(Unavailable::Overloaded { .. }) => "overloaded",
-        AskError::Unavailable(_) => "unavailable",
-    }
-}
-
-fn invalid(error: codec::Error) -> Unavailable {
-    Unavailable::Invalid { detail: error.to_string() }
 }

@@ -1,6 +1,6 @@
 //! [`Extension`]: parts that run on every node in addition to its entities, with a handle of that node.
 
-use super::handle::Cluster;
+use super::{handle::Cluster, upkeep::report_certificates};
 use crate::{
     catalog::SharedSettings,
     node::{Node, last_work::as_service},
@@ -58,6 +58,12 @@ impl Extension<'_> {
     /// The node to which the parts are added.
     pub fn node(&self) -> NodeHandle {
         self.node.clone()
+    }
+
+    /// The settings that this node compares with its cluster.
+    #[doc(hidden)]
+    pub fn shared_settings(&self) -> &SharedSettings {
+        &self.registry.settings
     }
 
     /// Registers an entity type. `tap` receives the decisions of its entities on this node.
@@ -181,7 +187,7 @@ impl Extended {
         for entity_type in self.registry.entity_types() {
             ActorKind::Entity.restarts(entity_type.name()).increment(0);
         }
-        node.spawner().spawn(Cluster::of(vec![node.clone()]).report_certificates());
+        node.spawner().spawn(report_certificates(Cluster::of(vec![node.clone()])));
         for (name, service) in self.services {
             node.app_spawner().spawn_as(SERVICE, name, service(Cluster::of(vec![node.clone()])));
         }

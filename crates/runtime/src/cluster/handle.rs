@@ -1,38 +1,27 @@
 //! [`Cluster`]: a handle to a running node, or to several in one process.
+//!
+//! This file has its methods for the node itself. The others are in `requests`, `operations` and `internal`.
 
 use super::{
+    advance,
     builder::{Builder, Environment},
-    entity_ref::{EntityRef, History},
-    types::EntityStatus,
 };
 use crate::{
+    caller::{Caller, catalog_is_silent},
     config::Config,
-    features::{Feature, NotUpgraded},
     node::{
         Node,
-        audit::{Finding, ShardHash},
-        events::Feed,
-        faults::{FaultError, FaultSwitch},
-        types::{CutLink, MemberStatus, NodeStatus, Phase, ShardStatus},
+        types::{MemberStatus, Phase},
     },
-    request::{Consistency, Query, QueryReply, QueryRequest, StoredState, Unavailable},
+    request::Unavailable,
+    routing::{InCluster, Router},
 };
-use quorate_entity::{Entity, EntityKey, NodeId, ShardId};
+use quorate_entity::ShardId;
 use quorate_net::transport;
-use std::{
-    any::{Any, TypeId},
-    collections::BTreeMap,
-    path::PathBuf,
-    sync::Arc,
-    time::Duration,
-};
-use tokio::sync::watch;
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
-/// A handle to a running node and its entities. [`Cluster::in_memory`] returns a handle to several nodes. Cheap to
-/// clone.
-///
-/// The nodes stop in the background when the handle from [`Builder::start`], its clones and their [`EntityRef`]s are all
-/// dropped. The handles that services and job handlers get do not keep a node running.
+/// The methods of a running node. A `quorate::Cluster` dereferences to this handle, and an
+/// [`Extension`](super::Extension) passes it to its services. `quorate::Cluster::from` converts it. Cheap to clone.
 #[derive(Clone)]
 pub struct Cluster {
     nodes: Arc<Nodes>,
@@ -56,34 +45,36 @@ impl Drop for Nodes {
     }
 }
 
+/// `quorate::Cluster` documents these.
+#[doc(hidden)]
 impl Cluster {
-    /// A networked node with this configuration.
     pub fn builder(config: Config) -> Builder {
         Builder::for_node(config)
     }
 
-    /// One durable node in `data_dir`, without peers and ports.
     pub fn single_node(data_dir: impl Into<PathBuf>) -> Builder {
         Builder::single_node(data_dir.into())
     }
 
-    /// `nodes` nodes in this process, with in-memory storage and links, and four shards. For tests and trials.
     pub fn in_memory(nodes: usize) -> Builder {
         Builder::in_memory(nodes, transport::memory::Network::new())
     }
 
-    /// Like [`Cluster::in_memory`], on links that the caller can cut, delay and disturb. The nodes' addresses are
-    /// `node-1`, `node-2` and so on.
     pub fn in_memory_over(network: transport::memory::Network, nodes: usize) -> Builder {
         Builder::in_memory(nodes, network)
     }
 
-    /// One node in this process, in an environment that the caller provides. The caller can start, crash and restart
-    /// it. [`Builder::start`] returns before it has joined: see [`Cluster::ready`].
     pub fn simulated(config: Config, environment: Environment) -> Builder {
         Builder::simulated(config, environment)
     }
 
+    #[must_use]
+    pub fn on_node(&self, index: usize) -> Cluster {
+        Self { index: index % self.nodes.all.len(), ..self.clone() }
+    }
+}
+
+impl Cluster {
     /// A handle that does not keep its nodes running.
     pub(crate) fn of(all: Vec<Arc<Node>>) -> Self {
         Self::with(Nodes { all, are_owned: false })
@@ -93,54 +84,55 @@ impl Cluster {
         Self { is_client: nodes.are_owned, nodes: Arc::new(nodes), index: 0 }
     }
 
-    /// For a cluster of several nodes in this process: the same handle, on node `index` (0-based, modulo the number
-    /// of nodes). [`Builder::start`] returns a handle on node 0.
-    #[must_use]
-    pub fn on_node(&self, index: usize) -> Cluster {
-        Self { index: index % self.nodes.all.len(), ..self.clone() }
-    }
-
-    /// The number of the cluster's nodes in this process.
-    pub(super) fn members_in_process(&self) -> usize {
-        self.nodes.all.len()
-    }
-
     pub(crate) fn node(&self) -> &Arc<Node> {
         &self.nodes.all[self.index]
     }
 
-    /// The entity `id` of type `E`. It need not exist yet.
-    pub fn entity<E: Entity>(&self, id: impl Into<String>) -> EntityRef<E> {
-        EntityRef::new(self.clone(), id.into())
+    pub(super) fn nodes(&self) -> &[Arc<Node>] {
+        &self.nodes.all
     }
 
-    /// True if this node has registered `E` itself, and not another type with its name.
-    pub fn has_entity<E: Entity>(&self) -> bool {
-        self.node().registry().has_entity::<E>()
+    pub(super) fn command_timeout(&self) -> Duration {
+        self.config().shard.command_timeout
     }
 
-    /// The value from [`Builder::attachment`], if it has this type.
-    #[doc(hidden)]
-    pub fn attachment<T: Any>(&self) -> Option<&T> {
-        self.node().attachment.get()?.as_deref()?.downcast_ref()
+    /// The router, once this node has joined, and the default time limit of a request.
+    pub(crate) async fn way(&self) -> Result<(Router, Duration), Unavailable> {
+        let timeout = self.command_timeout();
+        Ok((self.node().router(timeout).await?, timeout))
     }
 
-    /// This node's own value of the type `T`, for data that would otherwise be global to the process.
-    #[doc(hidden)]
-    pub fn local<T: Any + Default + Send + Sync>(&self) -> Arc<T> {
-        let mut locals = self.node().locals.lock();
-        let local = locals.entry(TypeId::of::<T>()).or_insert_with(|| Arc::new(T::default()));
-        local.clone().downcast().expect("a value is kept under its own type")
+    /// Waits until this node has joined. Fails if it has stopped.
+    pub(super) async fn member_within(&self, timeout: Duration) -> Result<InCluster, Unavailable> {
+        self.node().router(timeout).await?;
+        Ok(self.node().membership_of_cluster().expect("a node with a router has joined"))
+    }
+
+    pub(super) async fn member(&self) -> Result<InCluster, Unavailable> {
+        self.member_within(self.command_timeout()).await
+    }
+
+    /// `None` before this node has joined, and after it has stopped.
+    pub(super) async fn running_member(&self) -> Option<InCluster> {
+        self.member_within(Duration::ZERO).await.ok()
+    }
+
+    pub(super) async fn caller(&self) -> Result<Caller, Unavailable> {
+        Ok(self.caller_at(self.member().await?))
+    }
+
+    /// Like [`Cluster::caller`], for a request that only the catalog answers.
+    pub(super) async fn catalog_caller(&self) -> Result<Caller, Unavailable> {
+        self.caller().await.map_err(|_| catalog_is_silent())
+    }
+
+    pub(super) fn caller_at(&self, member: InCluster) -> Caller {
+        Caller { member, door: self.node().door.clone(), is_client: self.is_client }
     }
 
     /// The name of this node.
     pub fn name(&self) -> &str {
         &self.node().config().node.name
-    }
-
-    /// The runtime's sections of this node's configuration.
-    pub fn config(&self) -> &Config {
-        self.node().config()
     }
 
     /// The cluster's time, in milliseconds since the Unix epoch. Entities use it for their decisions. A jump of this
@@ -149,73 +141,12 @@ impl Cluster {
         self.node().clock.now_ms()
     }
 
-    /// This node's summary of itself and its shards.
-    pub fn status(&self) -> NodeStatus {
-        self.node().status()
-    }
-
-    /// The switch for fault injection into this node.
-    ///
-    /// # Errors
-    /// [`FaultError::NotAllowed`]: the node was not started with [`Builder::allow_faults`].
-    pub fn faults(&self) -> Result<&FaultSwitch, FaultError> {
-        self.node().faults().ok_or(FaultError::NotAllowed)
-    }
-
     /// The members, as this node knows them.
     pub fn members(&self) -> Vec<MemberStatus> {
         self.node().members()
     }
 
-    /// Returns `true` if this node's requests reach a member, over their link or through a relay. True for itself.
-    pub fn reaches(&self, member: NodeId) -> bool {
-        self.node().reaches(member)
-    }
-
-    /// True if this node has neither failed nor left, and reaches most members or a quorum of every shard.
-    #[doc(hidden)]
-    pub fn reaches_majority(&self) -> bool {
-        self.node().reaches_majority()
-    }
-
-    /// Sentences for an operator about faults of the network that stop no request.
-    #[doc(hidden)]
-    pub fn network_warnings(&self) -> Vec<String> {
-        self.node().network_warnings()
-    }
-
-    /// A sentence with the further space that this node's disk needs once, if it needs any.
-    #[doc(hidden)]
-    pub fn disk_warning(&self) -> Option<String> {
-        self.node().disk_warning()
-    }
-
-    /// The cut links of this node, and of the members that it is linked with.
-    pub fn cut_links(&self) -> Vec<CutLink> {
-        self.node().cut_links()
-    }
-
-    /// The newest protocol version that every member speaks. During a rolling upgrade, it is that of the older build.
-    pub fn common_protocol(&self) -> u16 {
-        self.node().common_protocol()
-    }
-
-    /// True if every member has the feature.
-    #[doc(hidden)]
-    pub fn supports(&self, feature: Feature) -> bool {
-        self.common_protocol() >= feature.since()
-    }
-
-    /// Fails unless every member has the feature.
-    #[doc(hidden)]
-    pub fn require(&self, feature: Feature) -> Result<(), NotUpgraded> {
-        if self.supports(feature) {
-            return Ok(());
-        }
-        Err(NotUpgraded::among(feature, self.members().into_iter().map(|member| (member.name, member.protocol))))
-    }
-
-    /// The app version of each member, by name: see [`Builder::app_version`]. `None` if the member gives none, or if
+    /// The app version of each member, by name: see `Builder::app_version`. `None` if the member gives none, or if
     /// this node has not reached it yet. A member that is down has the version that it had last.
     pub fn app_versions(&self) -> BTreeMap<String, Option<String>> {
         self.node().app_versions()
@@ -227,75 +158,8 @@ impl Cluster {
         !versions.is_empty() && versions.values().all(|theirs| theirs.as_deref() == Some(version))
     }
 
-    /// Every shard, as seen from this node.
-    pub fn shards(&self) -> Vec<ShardStatus> {
-        self.node().shards()
-    }
-
-    /// The number of shards; `None` until this node has joined. Unlike [`Cluster::shards`], it waits for no replica's lock.
-    #[doc(hidden)]
-    pub fn shard_count(&self) -> Option<u16> {
-        self.node().shard_count()
-    }
-
-    /// The events of the cluster, as this node sees them.
-    pub fn feed(&self) -> &Feed {
-        self.node().feed()
-    }
-
-    /// Broken invariants that this node has found and that still exist.
-    pub fn findings(&self) -> Vec<Finding> {
-        self.node().findings()
-    }
-
-    /// The running hashes of this node's replicas, by shard.
-    pub fn state_hashes(&self) -> Vec<ShardHash> {
-        self.node().state_hashes()
-    }
-
-    /// Reads any entity by type and id, with its state as JSON. The state is `null` for an entity without events,
-    /// and for one whose state cannot be encoded.
-    pub async fn inspect(
-        &self,
-        entity_type: &str,
-        id: &str,
-        consistency: Consistency,
-    ) -> Result<(EntityStatus, serde_json::Value), Unavailable> {
-        let node = self.node();
-        let Some(registered) = node.registry().entity_type(entity_type).cloned() else {
-            return Err(Unavailable::UnknownType { entity_type: entity_type.to_owned() });
-        };
-        let invalid = |detail: String| Unavailable::Invalid { detail };
-        let key = EntityKey::new(entity_type, id).map_err(|e| invalid(e.to_string()))?;
-        let timeout = node.config().shard.command_timeout;
-        let router = node.router(timeout).await?;
-        let request = QueryRequest { key: key.clone(), query: Query::State, consistency };
-        let QueryReply::State(stored) = router.query(request, timeout).await? else {
-            return Err(Unavailable::unexpected_reply());
-        };
-        let state = match stored.state.as_ref().filter(|state| state.version == registered.state_version()) {
-            _ if stored.version == 0 => None,
-            Some(state) => Some(state.clone()),
-            None => {
-                let history = History { router: &router, key: &key, consistency, timeout };
-                let mut state = history.guard("default", || registered.empty())?;
-                history.fold(stored.version, &mut |event| registered.evolve(&mut state, event)).await?;
-                registered.save(&state).ok()
-            }
-        };
-        let state = state.map(|state| registered.state_json(&state)).transpose();
-        let mut state = state.map_err(|error| Unavailable::caller_too_old(&key, error))?.unwrap_or_default();
-        let group = router.group_of(&key)?;
-        if group == quorate_entity::GroupId::CATALOG {
-            crate::catalog::Catalog::hide_hashes(&mut state);
-        }
-        let (owner, StoredState { version, applied_index, stopped, .. }) = (router.owner(group), stored);
-        let status = EntityStatus { key, shard: group.shard(), owner, version, applied_index, stopped };
-        Ok((status, state))
-    }
-
-    /// Waits until this node is [`Phase::Ready`]. If it [fails](Cluster::failed) before, the error is
-    /// [`Unavailable::Invalid`] with the reason.
+    /// Waits until this node has joined its cluster, and has recovered its data. If it [fails](Cluster::failed) before, the
+    /// error is [`Unavailable::Invalid`] with the reason.
     pub async fn ready(&self, timeout: Duration) -> Result<(), Unavailable> {
         let mut phase = self.node().phase();
         let ready = async { phase.wait_for(|p| *p == Phase::Ready).await.is_ok() };
@@ -308,18 +172,7 @@ impl Cluster {
         }
     }
 
-    /// This node's present phase, and its changes.
-    pub fn phase(&self) -> watch::Receiver<Phase> {
-        self.node().phase()
-    }
-
-    /// Announces that this node is going to stop. Its phase becomes [`Phase::Draining`], so `/readyz` fails and load
-    /// balancers send requests elsewhere. The node still serves everything until [`Cluster::shutdown`].
-    pub fn begin_draining(&self) {
-        self.node().begin_draining();
-    }
-
-    /// Completes when this node begins to stop, through [`Cluster::shutdown`] or [`Cluster::leave`].
+    /// Completes when this node begins to stop.
     ///
     /// A service that has waited for this gets up to 3 s to finish, while the node still serves.
     pub async fn draining(&self) {
@@ -333,6 +186,12 @@ impl Cluster {
         self.node().failed().await
     }
 
+    /// Completes when this node has left its cluster, after its removal by an operator. The node still runs:
+    /// [`Cluster::shutdown`] stops it.
+    pub async fn left(&self) {
+        self.node().left().await;
+    }
+
     /// Hands leadership over, finishes the requests in progress, and stops. The node stays a member. Its data
     /// directory can be opened again at once, even while handles exist. Stops every node of an in-process cluster.
     pub async fn shutdown(&self) {
@@ -340,5 +199,29 @@ impl Cluster {
         for node in &self.nodes.all {
             node.shutdown().await;
         }
+    }
+
+    /// Lets time pass in a `Cluster::in_memory`, and returns when all that was due has settled: timers, tells,
+    /// attempts of tasks, and the effects that they lead to. The clock stops at each timer on its way, so a timer that
+    /// sets the next one fires for each period. It does not wait for tasks that workers outside the cluster do.
+    ///
+    /// Real time passes as well. With [`Duration::ZERO`], it only waits, for example after
+    /// [`ClockHand::advance`](super::ClockHand::advance).
+    ///
+    /// # Panics
+    /// If the clock cannot be moved: other kinds of cluster need a [`Clock::movable`](super::Clock::movable), and all nodes in this process.
+    /// Also if an effect is still due after 30 seconds, such as a tell that its receiver refuses.
+    pub async fn advance(&self, by: Duration) {
+        advance::advance(self.nodes(), by).await;
+    }
+
+    /// Waits as [`Cluster::advance`] does, but moves no clock. Returns the time of the next timer or attempt, in
+    /// milliseconds since the epoch. All nodes must be in this process.
+    ///
+    /// # Errors
+    /// An effect is still due after 30 seconds.
+    pub async fn settle(&self) -> Result<Option<u64>, Unavailable> {
+        let settled = advance::settle(self.nodes(), self.now_ms()).await;
+        settled.map_err(|waits_for| Unavailable::Overloaded { limit: format!("the time to wait for {waits_for}") })
     }
 }

@@ -9,12 +9,10 @@
 //! A shard is asked again only when its entries are used up, so only a few entries of each are in memory. Every shard
 //! must answer: a partial list is never returned as the whole list.
 
-use super::{
-    handle::Cluster,
-    inspection::{OWNERS_ASKED, Page},
-};
+use super::handle::Cluster;
 use crate::{
     admission::{Work, memory::count_read},
+    caller::{OWNERS_ASKED, Page, Step, entity::failed},
     catalog::Layout,
     replica::lists::{ENTRIES_MAX, ListEntry, ListPart, ListQuery, ListRequest},
     request::{Consistency, Unavailable},
@@ -31,7 +29,7 @@ const LIMIT_MAX: usize = 100;
 const LIMIT_DEFAULT: usize = 20;
 /// Maximum bytes of states in one page. The first entry is always included.
 const PAGE_BYTES_MAX: usize = 4 << 20;
-const TIME_LIMIT: &str = "the time for a list (shard.command_timeout)";
+pub(super) const TIME_LIMIT: &str = "the time for a list (shard.command_timeout)";
 
 /// A query for a part of a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -118,57 +116,26 @@ impl Listing {
             limit: u32::try_from(share.min(self.limit + 1)).unwrap_or(ENTRIES_MAX),
         }
     }
-}
 
-impl Cluster {
-    /// A page of entities of one type, from all shards. Each shard answers at its own moment, so the page is not a
-    /// consistent snapshot. It may be shorter than its limit if its states are large, or if the time for a list ends
-    /// first. In that last case, `has_more` is true although the next page may be empty.
-    ///
-    /// Entities that count as absent ([`Entity::exists`]) are left out.
-    ///
-    /// # Errors
-    /// One shard did not answer, or cannot list all its entities of this type.
-    pub async fn list<E: Entity>(&self, listing: &Listing) -> Result<Page<Listed<E::State>>, Unavailable> {
-        self.list_where::<E>(listing, |_| true).await
-    }
-
-    /// Like [`Cluster::list`], with only the states that `keep` accepts. This node reads the others, too, so use it
-    /// where those are few.
-    ///
-    /// # Errors
-    /// One shard did not answer, or cannot list all its entities of this type.
-    pub async fn list_where<E: Entity>(
+    pub(super) async fn search<E: Entity, F: Fn(&E::State) -> bool>(
         &self,
-        listing: &Listing,
-        keep: impl Fn(&E::State) -> bool,
-    ) -> Result<Page<Listed<E::State>>, Unavailable> {
-        match self.search::<E>(listing, keep).await? {
-            Searched::Found(page) => Ok(page),
-            Searched::NothingUpTo(_) => Err(Unavailable::Overloaded { limit: TIME_LIMIT.into() }),
-        }
-    }
-
-    /// Like [`Cluster::list_where`], for a caller that can continue when the time has ended before the first entry.
-    #[doc(hidden)]
-    pub async fn search<E: Entity>(
-        &self,
-        listing: &Listing,
-        mut keep: impl Fn(&E::State) -> bool,
+        cluster: &Cluster,
+        mut keep: F,
     ) -> Result<Searched<E::State>, Unavailable> {
-        let (router, timeout) = self.way().await?;
-        let _step = self.begin_step(&router, Work { verb: "list", name: E::TYPE, group: None }, timeout).await?;
+        let (router, timeout) = cluster.way().await?;
+        let work = Work { verb: "list", name: E::TYPE, group: None };
+        let _step = Step::begin(&cluster.node().door, cluster.is_client, &router, work, timeout).await?;
         loop {
             let layout = router.layout();
             let fan = PageRequest {
-                query: listing.query(E::TYPE, layout.shards),
+                query: self.query(E::TYPE, layout.shards),
                 lists_version: E::LIST_QUERY_VERSION,
-                consistency: listing.consistency,
+                consistency: self.consistency,
                 deadline: Instant::now() + timeout,
                 router: router.clone(),
                 layout,
             };
-            match self.merge_page::<E, _>(fan, listing, &mut keep).await {
+            match self.merge_page::<E, _>(cluster, fan, &mut keep).await {
                 // The cluster has switched to more shards.
                 Err(_) if router.layout() != layout => {}
                 page => return page,
@@ -178,12 +145,12 @@ impl Cluster {
 
     async fn merge_page<E: Entity, F: Fn(&E::State) -> bool>(
         &self,
+        cluster: &Cluster,
         mut fan: PageRequest,
-        listing: &Listing,
         keep: &mut F,
     ) -> Result<Searched<E::State>, Unavailable> {
-        let mut merge = Merge::of(fan.layout.shards, listing.after.as_ref());
-        let (mut data, mut bytes, now_ms) = (Vec::new(), 0, self.now_ms());
+        let mut merge = Merge::of(fan.layout.shards, self.after.as_ref());
+        let (mut data, mut bytes, now_ms) = (Vec::new(), 0, cluster.now_ms());
         loop {
             let ListEntry { place, state } = match fan.next(&mut merge).await {
                 Ok(Some(entry)) => entry,
@@ -191,16 +158,16 @@ impl Cluster {
                 Err(error) if fan.is_out_of_time(&error, &merge) => return merge.end_early(data).ok_or(error),
                 Err(error) => return Err(error),
             };
-            let (entity, size) = (self.entity::<E>(place.id.clone()), state.bytes());
-            let found = entity.snapshot(&fan.router, state, listing.consistency).await?;
+            let (entity, size) = (cluster.entity::<E>(place.id.clone()), state.bytes());
+            let found = entity.call(&fan.router).snapshot(state, self.consistency).await?;
             let exists = guard("exists", E::TYPE, || E::exists(&found.state, now_ms));
-            if !(exists.map_err(|_| entity.failed())? && keep(&found.state)) {
+            if !(exists.map_err(|_| failed::<E>(entity.id()))? && keep(&found.state)) {
                 // Many more may follow, for example all that expired while the cluster was down.
                 fan.query.limit = (fan.query.limit + 1).min(ENTRIES_MAX);
                 continue;
             }
             bytes += size;
-            if data.len() == listing.limit || (bytes > PAGE_BYTES_MAX && !data.is_empty()) {
+            if data.len() == self.limit || (bytes > PAGE_BYTES_MAX && !data.is_empty()) {
                 return Ok(Searched::Found(Page { data, has_more: true }));
             }
             data.push(Listed { place, state: found.state, version: found.version });

@@ -2,37 +2,39 @@
 //!
 //! This module holds only what an app calls. The daemon behind the handle is in `node`.
 
-mod actors;
 mod advance;
 pub mod backup;
 pub(crate) mod builder;
 mod certificates;
 mod entity_ref;
 mod extension;
-mod feed;
-mod growth;
 mod handle;
-mod hold;
-mod inspection;
-#[doc(hidden)]
-pub mod inspector;
+mod hosted_ref;
+mod internal;
 mod leaving;
 pub(crate) mod lists;
+mod operations;
 pub(crate) mod own_runtime;
-mod owner_requests;
 mod ownership;
 mod receipt;
-mod replicas;
+mod requests;
 #[doc(hidden)]
 pub mod rollout;
-mod settings;
-mod steps;
+mod shard_feed;
 #[cfg(test)]
-mod tests;
-mod tokens;
-mod types;
+pub(crate) mod tests;
 pub(crate) mod upkeep;
 
+pub use crate::{
+    caller::{Answer, AskError, AskOptions, EntityStatus, Page, Recorded, Snapshot},
+    comparison::RefillError,
+    feed::{
+        FEED_LIMIT_MAX, FEED_WAIT_MAX, FeedBatch, FeedCursor, FeedOptions, FeedPage, FeedPart, FeedSettings, FeedStatus,
+    },
+    inspection::{HOLD_WAIT_MAX, Held, HoldError, HoldStatus, ResolveError, Resolved},
+    request::{Consistency, Idempotency, Receipt, Unavailable},
+    resharding::{GrowError, Growth, GrowthPlan, MemberNeeds, MoveStatus, MoveStep},
+};
 pub use crate::{
     clock::{Clock, ClockHand},
     node::{
@@ -72,23 +74,23 @@ pub use crate::{
     },
     replication::RowSum,
 };
-pub use actors::HostedRef;
 pub use builder::{Builder, Environment, StartError};
 pub use entity_ref::{EntityRef, EventsError, Settling};
 pub use extension::{Extension, NodeHandle};
-pub use feed::{
-    FEED_LIMIT_MAX, FEED_WAIT_MAX, FeedBatch, FeedCursor, FeedOptions, FeedPage, FeedPart, FeedSettings, FeedStatus,
-    ShardFeed,
-};
-pub use growth::{GrowError, Growth, GrowthPlan, MemberNeeds, MoveStatus, MoveStep};
 pub use handle::Cluster;
-pub use hold::{HOLD_WAIT_MAX, Held, HoldError, HoldStatus};
-pub use inspection::{Page, ResolveError, Resolved};
+pub use hosted_ref::HostedRef;
 pub use leaving::{Removal, RemoveError};
 pub use lists::{Listed, Listing};
 pub use quorate_entity::Place;
 pub use receipt::{InvalidReceipt, ReceiptStatus, Verdict};
-pub use replicas::RefillError;
-pub use types::{
-    Answer, AskError, AskOptions, Consistency, EntityStatus, Idempotency, Receipt, Recorded, Snapshot, Unavailable,
-};
+pub use shard_feed::ShardFeed;
+
+/// The types of the inspector, for operators' routes. They are no API.
+#[doc(hidden)]
+pub mod inspector {
+    pub use crate::{
+        inspection::{Inspector, JsonEvent, Pending},
+        owner::inspector::{PendingTell, PendingTimer, Refusals},
+        replica::applied::{ListedId, RejectedTell},
+    };
+}

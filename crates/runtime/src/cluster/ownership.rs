@@ -1,6 +1,5 @@
 //! Makes one node the owner of its shards for a while, so that a test can read through each replica.
 
-use super::handle::Cluster;
 use crate::{
     owner::{Ask, ShardHost, ShardRequest},
     request::Unavailable,
@@ -12,25 +11,17 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Time limit for the change of owners.
-const TAKE_OVER_TIMEOUT: Duration = Duration::from_secs(10);
+pub const TAKE_OVER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval of the requests to an owner.
 const ASK_INTERVAL: Duration = Duration::from_millis(250);
 
-impl Cluster {
-    /// Makes this node the owner of every shard that it has a replica of, and returns those shards. They return to their
-    /// preferred owners after `keep`.
-    ///
-    /// # Errors
-    /// An owner has not handed its shard over in time. This node's replica may be behind, or differ from the owner's.
-    pub async fn take_shards(&self, keep: Duration) -> Result<Vec<ShardId>, Unavailable> {
-        let router = self.node().router(TAKE_OVER_TIMEOUT).await?;
-        let mut hosts = router.serving_hosts();
-        hosts.retain(|host| host.group().id() != GroupId::CATALOG && host.group().is_voter());
-        hosts.sort_unstable_by_key(|host| host.shard());
-        let shards = try_join_all(hosts.iter().map(|host| take(&router, host, keep))).await?;
-        hosts.iter().for_each(|host| host.keep_for(keep));
-        Ok(shards)
-    }
+pub async fn take_shards(router: &Router, keep: Duration) -> Result<Vec<ShardId>, Unavailable> {
+    let mut hosts = router.serving_hosts();
+    hosts.retain(|host| host.group().id() != GroupId::CATALOG && host.group().is_voter());
+    hosts.sort_unstable_by_key(|host| host.shard());
+    let shards = try_join_all(hosts.iter().map(|host| take(router, host, keep))).await?;
+    hosts.iter().for_each(|host| host.keep_for(keep));
+    Ok(shards)
 }
 
 async fn take(router: &Router, host: &ShardHost, keep: Duration) -> Result<ShardId, Unavailable> {

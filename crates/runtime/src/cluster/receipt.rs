@@ -1,10 +1,10 @@
 //! Receipts: their text form, and their check against this node's replica.
 
-use super::handle::Cluster;
 use crate::{
     replica::{LogPlace, machine::Found},
     replication::Machine as _,
     request::Receipt,
+    routing::InCluster,
 };
 use quorate_entity::{GroupId, NodeId, ShardId};
 use quorate_storage as storage;
@@ -77,48 +77,40 @@ pub struct ReceiptStatus {
     pub applied: Option<LogPlace>,
 }
 
-impl Cluster {
-    /// Checks a receipt against this node's replica, without a quorum. A write is proven once a majority of the
-    /// shard's replicas confirms it.
-    ///
-    /// # Errors
-    /// The state cannot be read.
-    pub fn check_receipt(&self, receipt: Receipt) -> Result<ReceiptStatus, storage::Error> {
-        let member = self.node().membership_of_cluster();
-        let group = GroupId(receipt.shard.0);
-        let placement = member.as_ref().and_then(|m| m.router.placement(group));
-        let placement = placement.filter(|_| group != GroupId::CATALOG);
-        let host = member.as_ref().and_then(|m| m.router.host(group)).filter(|_| placement.is_some());
-        let has_moved = member.as_ref().is_some_and(|m| m.router.layouts().borrow().has_retired(group));
-        let mut status = ReceiptStatus {
-            receipt,
-            verdict: if has_moved { Verdict::Forgotten } else { Verdict::NotAReplica },
-            node: member.map(|m| m.node),
-            replicas: placement.map(|p| p.replicas).unwrap_or_default(),
-            applied_index: None,
-            last_log_index: None,
-            applied: None,
-        };
-        let Some(host) = host else { return Ok(status) };
-        // Read the log first: an entry that is missing in it then had not been applied before, either.
-        status.last_log_index = Some(host.lag().last_log_index);
-        // A barred replica knows again after its refill.
-        let found =
-            if host.machine().is_barred() { Found::NotYet } else { host.machine().applied_at(receipt.index)? };
-        status.applied_index = Some(host.machine().progress().borrow().1);
-        let is_restored = host.machine().was_restored();
-        let is_beyond = status.last_log_index.is_some_and(|last| last < receipt.index);
-        (status.verdict, status.applied) = match found {
-            Found::NotYet if is_restored && is_beyond => (Verdict::Forgotten, None),
-            Found::NotYet => (Verdict::NotAppliedYet, None),
-            Found::Forgotten => (Verdict::Forgotten, None),
-            Found::Applied(place) => match judge(receipt, place) {
-                Verdict::Contradicted if is_restored => (Verdict::Forgotten, None),
-                verdict => (verdict, Some(place)),
-            },
-        };
-        Ok(status)
-    }
+/// `member` is `None` until the node has joined.
+pub fn check(member: Option<InCluster>, receipt: Receipt) -> Result<ReceiptStatus, storage::Error> {
+    let group = GroupId(receipt.shard.0);
+    let placement = member.as_ref().and_then(|m| m.router.placement(group));
+    let placement = placement.filter(|_| group != GroupId::CATALOG);
+    let host = member.as_ref().and_then(|m| m.router.host(group)).filter(|_| placement.is_some());
+    let has_moved = member.as_ref().is_some_and(|m| m.router.layouts().borrow().has_retired(group));
+    let mut status = ReceiptStatus {
+        receipt,
+        verdict: if has_moved { Verdict::Forgotten } else { Verdict::NotAReplica },
+        node: member.map(|m| m.node),
+        replicas: placement.map(|p| p.replicas).unwrap_or_default(),
+        applied_index: None,
+        last_log_index: None,
+        applied: None,
+    };
+    let Some(host) = host else { return Ok(status) };
+    // Read the log first: an entry that is missing in it then had not been applied before, either.
+    status.last_log_index = Some(host.lag().last_log_index);
+    // A barred replica knows again after its refill.
+    let found = if host.machine().is_barred() { Found::NotYet } else { host.machine().applied_at(receipt.index)? };
+    status.applied_index = Some(host.machine().progress().borrow().1);
+    let is_restored = host.machine().was_restored();
+    let is_beyond = status.last_log_index.is_some_and(|last| last < receipt.index);
+    (status.verdict, status.applied) = match found {
+        Found::NotYet if is_restored && is_beyond => (Verdict::Forgotten, None),
+        Found::NotYet => (Verdict::NotAppliedYet, None),
+        Found::Forgotten => (Verdict::Forgotten, None),
+        Found::Applied(place) => match judge(receipt, place) {
+            Verdict::Contradicted if is_restored => (Verdict::Forgotten, None),
+            verdict => (verdict, Some(place)),
+        },
+    };
+    Ok(status)
 }
 
 fn judge(receipt: Receipt, place: LogPlace) -> Verdict {

@@ -2,6 +2,7 @@
 //! while their owner changes.
 
 mod format_5;
+mod growth;
 
 use super::{
     Answer, AskError, AskOptions, Clock, Cluster,

@@ -1,14 +1,19 @@
 //! The state of the things that need an operator from time to time: backups, certificates, and restored settings.
 
-use super::Cluster;
-use crate::catalog::{BackupFailure, CertificateKind, Command, Report, SettingDifference, View};
+use super::{Cluster, certificates::Certificates};
+use crate::{
+    backup::report_backup,
+    caller::{CATALOG_WAIT, report},
+    catalog::{BackupFailure, CertificateKind, Report, SettingDifference, SharedSettings, View},
+    clock::ClusterClock,
+    request::Consistency,
+    routing::InCluster,
+};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use quorate_telemetry::names;
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-/// Maximum wait for the catalog. Neither a backup nor a status may depend on its quorum.
-const CATALOG_WAIT: Duration = Duration::from_secs(2);
+const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum length of the cause of a failed backup, in characters. Every node reads the whole catalog each second.
 const ERROR_CHARS_MAX: usize = 500;
 
@@ -46,72 +51,71 @@ pub struct CertificateStatus {
 }
 
 #[derive(Default)]
-struct BackupInterval(Mutex<Option<Duration>>);
+pub(super) struct BackupInterval(Mutex<Option<Duration>>);
 
-impl Cluster {
+/// Shows the upkeep of a cluster, and records the outcomes of its backups.
+pub struct Upkeep<'a> {
+    /// `None` until this node has joined.
+    pub(super) member: Option<InCluster>,
+    pub(super) name: &'a str,
+    pub(super) clock: &'a ClusterClock,
+    pub(super) settings: &'a SharedSettings,
+    pub(super) certificates: Arc<Certificates>,
+    pub(super) backup_interval: Arc<BackupInterval>,
+}
+
+impl Upkeep<'_> {
     /// The status in this node's copy of the catalog, which may be a few seconds old.
-    #[doc(hidden)]
-    pub fn upkeep(&self) -> UpkeepStatus {
-        self.upkeep_in(&self.node().view())
+    pub fn status(&self) -> UpkeepStatus {
+        self.status_in(&self.member.as_ref().map_or_else(View::empty, |member| member.view.get()))
     }
 
-    /// Like [`Cluster::upkeep`], from the catalog's owner if that answers.
-    #[doc(hidden)]
-    pub fn latest_upkeep(&self) -> BoxFuture<'_, UpkeepStatus> {
+    /// Like [`Upkeep::status`], from the catalog's owner if that answers.
+    pub fn latest_status(&self) -> BoxFuture<'_, UpkeepStatus> {
         Box::pin(async move {
-            match tokio::time::timeout(CATALOG_WAIT, self.node().read_catalog()).await {
-                Ok(Some(view)) => self.upkeep_in(&view),
-                _ => self.upkeep(),
+            let Some(member) = &self.member else { return self.status() };
+            match tokio::time::timeout(CATALOG_WAIT, member.read_catalog(Consistency::Linearizable)).await {
+                Ok(Some(view)) => self.status_in(&view),
+                _ => self.status(),
             }
         })
     }
 
     /// Notes that this node has a schedule of backups.
-    #[doc(hidden)]
     pub fn set_backup_interval(&self, every: Duration) {
-        *self.local::<BackupInterval>().0.lock() = Some(every);
+        *self.backup_interval.0.lock() = Some(every);
     }
 
     /// Records a complete backup, in the metric and in the catalog.
-    #[doc(hidden)]
     pub async fn report_backup(&self, taken_at_ms: u64) {
-        metrics::gauge!(names::BACKUP_LAST_SUCCESS).set(taken_at_ms as f64 / 1000.0);
-        self.report(Report::Backup { taken_at_ms }).await;
+        if let Some(member) = &self.member {
+            report_backup(member, taken_at_ms).await;
+        }
     }
 
     /// Records the outcome of a turn of the schedule: its error, or `None` after a success.
-    #[doc(hidden)]
     pub async fn report_schedule(&self, error: Option<&str>) {
-        let at_ms = self.now_ms();
+        let Some(member) = &self.member else { return };
+        let at_ms = self.clock.now_ms();
         let failure = error.map(|error| BackupFailure {
             since_ms: at_ms,
             at_ms,
-            node: self.name().to_owned(),
+            node: self.name.to_owned(),
             error: error.replace(char::is_control, " ").chars().take(ERROR_CHARS_MAX).collect(),
         });
-        self.report(Report::Schedule(failure)).await;
+        report(member, Report::Schedule(failure)).await;
     }
 
-    /// A report may be lost. The schedule and the check of the certificates repeat theirs.
-    pub(super) fn report(&self, report: Report) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            let node = self.node();
-            if node.view().later.upkeep.is_changed_by(&report) {
-                _ = tokio::time::timeout(CATALOG_WAIT, node.ask_catalog(&Command::Report(report))).await;
-            }
-        })
-    }
-
-    fn upkeep_in(&self, view: &View) -> UpkeepStatus {
+    fn status_in(&self, view: &View) -> UpkeepStatus {
         let upkeep = &view.later.upkeep;
-        let every = *self.local::<BackupInterval>().0.lock();
+        let every = *self.backup_interval.0.lock();
         // The failure of a schedule that an operator has removed stays in the catalog.
         let failure = every.and(upkeep.backup_failure.clone());
         let backups = BackupStatus { every, last_ms: upkeep.last_backup_ms, failure };
         UpkeepStatus {
             backups,
             certificates: self.certificates_in(view),
-            unaccepted_settings: self.shared_settings().differences_from(&view.later.unaccepted, view),
+            unaccepted_settings: self.settings.differences_from(&view.later.unaccepted, view),
         }
     }
 
@@ -122,7 +126,7 @@ impl Cluster {
                 by_name.insert(member.name.as_str(), ends.clone());
             }
         }
-        by_name.insert(self.name(), self.own_certificates());
+        by_name.insert(self.name, self.certificates.ends());
         let mut all = Vec::new();
         for (node, ends) in by_name {
             for (kind, end) in ends {
@@ -130,5 +134,19 @@ impl Cluster {
             }
         }
         all
+    }
+}
+
+/// Tells the catalog the ends of this node's certificates, until the node stops.
+pub(super) async fn report_certificates(cluster: Cluster) {
+    let certificates = cluster.certificates();
+    certificates.watch_links(cluster.config());
+    loop {
+        // The pause comes first, because the HTTP interface adds its certificate after the start.
+        tokio::time::sleep(CERTIFICATE_CHECK_INTERVAL).await;
+        certificates.read_again().await;
+        if let Some(member) = cluster.node().membership_of_cluster() {
+            report(&member, Report::Certificates(member.node, certificates.ends())).await;
+        }
     }
 }

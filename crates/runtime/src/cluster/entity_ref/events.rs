@@ -2,7 +2,7 @@
 
 use super::{EntityRef, STEP};
 use crate::{
-    cluster::types::Recorded,
+    caller::Recorded,
     request::{Consistency, Query, QueryReply, Unavailable},
 };
 use futures::stream::{self, BoxStream};

@@ -1,8 +1,8 @@
 //! Commands that take effect once, however often they are sent.
 
-use super::{EntityRef, invalid};
+use super::EntityRef;
 use crate::{
-    cluster::types::{Answer, AskError, AskOptions},
+    caller::{Answer, AskError, AskOptions, entity::invalid},
     request::{Attempts, Idempotency, Unavailable},
 };
 use quorate_entity::{Entity, Versioned, compare, encode_command};
@@ -44,8 +44,7 @@ impl<E: Entity> EntityRef<E> {
         let (started, timeout) = (Instant::now(), options.timeout.unwrap_or(TIMEOUT));
         let mut attempts = Attempts::default();
         loop {
-            let attempt =
-                timeout.saturating_sub(started.elapsed()).min(self.cluster.node().config().shard.command_timeout);
+            let attempt = timeout.saturating_sub(started.elapsed()).min(self.cluster.command_timeout());
             let options = AskOptions { idempotency: idempotency.clone(), timeout: Some(attempt), ..options };
             let mut is_done = false;
             let why = match self.send(command.clone(), options, None, &mut is_done).await {

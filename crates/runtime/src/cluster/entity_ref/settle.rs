@@ -1,11 +1,14 @@
 //! Commands whose answer waits at the owner until their entity has settled.
 
-use super::{EntityRef, counted, encode, understand};
+use super::EntityRef;
 use crate::{
+    caller::{
+        Answer, AskError, AskOptions, Recorded,
+        entity::{self, counted, encode, understand},
+    },
     clock::millis,
-    cluster::types::{Answer, AskError, AskOptions, Consistency, Recorded},
     request::{
-        CommandReply,
+        CommandReply, Consistency,
         settle::{LaterEvent, SettleReply, SettleRequest, ToldRequest},
     },
 };
@@ -69,11 +72,12 @@ impl<E: Entity> EntityRef<E> {
             let answer = Box::pin(self.send(command, options, None, &mut false)).await?;
             return Ok(Settling { answer, events: None, waited: Duration::ZERO });
         }
-        let (command, timeout) = self.request(command, options)?;
+        let timeout = options.timeout.unwrap_or(self.cluster.command_timeout());
+        let command = entity::request::<E>(&self.id, command, options)?;
         let started = Instant::now();
         let router = self.cluster.node().router(timeout).await?;
         let key = command.key.clone();
-        let mut step = self.begin_step(&router, "ask", &key, timeout.saturating_sub(started.elapsed())).await?;
+        let mut step = self.call(&router).begin_step("ask", &key, timeout.saturating_sub(started.elapsed())).await?;
         let timeout = timeout.saturating_sub(started.elapsed());
         let request = SettleRequest {
             command,
@@ -107,7 +111,9 @@ impl<E: Entity> EntityRef<E> {
     /// or runs an older release.
     pub async fn until_told(&self, version: u64, receivers: &str, wait: Duration) -> bool {
         let started = Instant::now();
-        let (Ok(from), Ok(router)) = (self.key(), self.cluster.node().router(wait).await) else { return false };
+        let (Ok(from), Ok(router)) = (entity::key::<E>(&self.id), self.cluster.node().router(wait).await) else {
+            return false;
+        };
         let wait_ms = millis(wait.saturating_sub(started.elapsed()));
         router.told(ToldRequest { from, version, receivers: receivers.to_owned(), wait_ms }).await
     }

@@ -1,0 +1,3 @@
+mod replicas;
+
+pub use replicas::{RefillError, Replicas};

@@ -1,0 +1,129 @@
+//! Tasks and dead letters of the whole cluster. The owners of all shards are asked, a few at a time, in the order of
+//! the shards. Operators also retry and discard dead letters.
+
+use crate::{
+    caller::{OWNERS_ASKED, Page, entity::check_idempotency},
+    owner::{
+        Answer, Ask,
+        inspection::{DeadLetterStatus, PAGE_MAX, Resolution, TaskStatus},
+    },
+    replica::EffectId,
+    request::{Idempotency, Unavailable},
+    routing::Router,
+};
+use futures::{StreamExt, stream};
+use quorate_entity::ShardId;
+use std::time::Duration;
+
+/// The result of a change by an operator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Resolved {
+    /// True if the idempotency key had been used before. Nothing happened this time.
+    pub replayed: bool,
+}
+
+/// The reason why a dead letter was neither retried nor discarded.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ResolveError {
+    /// It was retried or discarded before, or never existed.
+    #[error("there is no dead letter {0}")]
+    NotFound(EffectId),
+    /// The idempotency key was used before with another request; nothing happened.
+    #[error("the idempotency key was used before with another request")]
+    IdempotencyKeyReused,
+    /// The runtime could not answer.
+    #[error(transparent)]
+    Unavailable(#[from] Unavailable),
+}
+
+/// The tasks and dead letters of all shards.
+pub struct AllEffects {
+    pub router: Router,
+    pub timeout: Duration,
+}
+
+impl AllEffects {
+    pub async fn tasks(&self, after: Option<EffectId>, limit: usize) -> Result<Page<TaskStatus>, Unavailable> {
+        let ask = |after, limit| Ask::Tasks { after, limit };
+        let read = |answer| match answer {
+            Answer::Tasks(tasks) => Ok(tasks),
+            _ => Err(Unavailable::unexpected_reply()),
+        };
+        self.page(after, limit, ask, read).await
+    }
+
+    pub async fn dead_letters(
+        &self,
+        after: Option<EffectId>,
+        limit: usize,
+    ) -> Result<Page<DeadLetterStatus>, Unavailable> {
+        let ask = |after, limit| Ask::DeadLetters { after, limit };
+        let read = |answer| match answer {
+            Answer::DeadLetters(letters) => Ok(letters),
+            _ => Err(Unavailable::unexpected_reply()),
+        };
+        self.page(after, limit, ask, read).await
+    }
+
+    pub async fn dead_letter(&self, id: EffectId) -> Result<Option<(DeadLetterStatus, Vec<u8>)>, Unavailable> {
+        let Self { ref router, timeout } = *self;
+        if id.shard.0 >= router.shards() {
+            return Ok(None);
+        }
+        match router.ask_shard(id.shard, Ask::DeadLetter { number: id.number }, timeout).await? {
+            Answer::DeadLetter(letter) => Ok(letter),
+            _ => Err(Unavailable::unexpected_reply()),
+        }
+    }
+
+    pub async fn resolve(
+        &self,
+        id: EffectId,
+        resolution: Resolution,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Resolved, ResolveError> {
+        check_idempotency(idempotency.as_ref())?;
+        let Self { ref router, timeout } = *self;
+        if id.shard.0 >= router.shards() {
+            return Err(ResolveError::NotFound(id));
+        }
+        let ask = Ask::Resolve { number: id.number, resolution, idempotency };
+        match router.ask_shard(id.shard, ask, timeout).await? {
+            Answer::Resolved { replayed } => Ok(Resolved { replayed }),
+            Answer::NoSuchLetter => Err(ResolveError::NotFound(id)),
+            Answer::IdempotencyKeyReused => Err(ResolveError::IdempotencyKeyReused),
+            _ => Err(Unavailable::unexpected_reply().into()),
+        }
+    }
+
+    /// Reads shard after shard until the page is full and `has_more` is known.
+    async fn page<T>(
+        &self,
+        after: Option<EffectId>,
+        limit: usize,
+        ask: impl Fn(u64, u32) -> Ask,
+        read: impl Fn(Answer) -> Result<Vec<T>, Unavailable>,
+    ) -> Result<Page<T>, Unavailable> {
+        let Self { ref router, timeout } = *self;
+        let limit = limit.min(PAGE_MAX);
+        let first = after.map_or(0, |id| id.shard.0);
+        let (ask, read) = (&ask, &read);
+        let all = |shards| async move {
+            let requests = (first..shards).map(|shard| {
+                let after = after.filter(|id| id.shard.0 == shard).map_or(0, |id| id.number);
+                // Ask for one more than the page needs, to know if there is more.
+                router.ask_shard(ShardId(shard), ask(after, u32::try_from(limit + 1).unwrap_or(u32::MAX)), timeout)
+            });
+            let mut answers = stream::iter(requests.collect::<Vec<_>>()).buffered(OWNERS_ASKED);
+            let mut data = Vec::new();
+            while data.len() <= limit
+                && let Some(answer) = answers.next().await
+            {
+                data.extend(read(answer?)?);
+            }
+            Ok::<_, Unavailable>(data)
+        };
+        Ok(Page::first(router.over_all_shards(all).await?, limit))
+    }
+}

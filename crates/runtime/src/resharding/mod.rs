@@ -1,0 +1,3 @@
+mod control;
+
+pub use control::{GrowError, Growth, GrowthPlan, MemberNeeds, MoveStatus, MoveStep, Resharding};
