@@ -60,6 +60,7 @@ impl Lineage {
 }
 
 impl BackupHeader {
+    /// The lineage of the cluster from which the backup was taken.
     pub fn lineage(&self) -> Lineage {
         Lineage::of(self.cluster, &self.shards)
     }

@@ -18,7 +18,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A shard in a cluster of three nodes, and a backup that includes it.
 struct Part {
@@ -50,7 +50,7 @@ impl Part {
             let options = AskOptions { idempotency, ..AskOptions::default() };
             match self.cluster.entity::<Tally>("t").ask_with(1_u64, options).await {
                 Ok(answer) => return answer.reply,
-                Err(error) => assert!(began.elapsed() < PATIENCE, "{error}"),
+                Err(error) => assert!(began.elapsed() < TIMEOUT, "{error}"),
             }
         }
     }
@@ -58,14 +58,14 @@ impl Part {
     /// Holds the shard. Returns the node that holds it, or `None` if that failed.
     async fn hold(&self) -> Option<NodeId> {
         let ask = Ask::Cut { backup: self.backup, ask: CutAsk::Hold };
-        match self.router.ask_group(self.group, ask, PATIENCE).await.expect("it has an owner") {
+        match self.router.ask_group(self.group, ask, TIMEOUT).await.expect("it has an owner") {
             Answer::Cut(CutAnswer::Held { by }) => Some(by),
             _ => None,
         }
     }
 
     async fn ask(&self, node: NodeId, ask: CutAsk) -> CutAnswer {
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + TIMEOUT;
         self.router.ask_cut(node, (self.group, self.backup), ask, deadline).await.expect("it answers")
     }
 
@@ -97,7 +97,7 @@ async fn while_held<T>(part: &Part, then: impl AsyncFn(Part, NodeId) -> T) -> T 
                 return found;
             }
         }
-        assert!(began.elapsed() < PATIENCE, "no hold lasts as long as it should");
+        assert!(began.elapsed() < TIMEOUT, "no hold lasts as long as it should");
     }
 }
 
@@ -182,7 +182,7 @@ async fn an_owner_that_another_one_has_followed_pins_nothing() {
         let began = Instant::now();
         while !group(other).leadership().borrow().is_me {
             group(first).transfer(id(other)).await;
-            assert!(began.elapsed() < PATIENCE, "nobody follows");
+            assert!(began.elapsed() < TIMEOUT, "nobody follows");
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         held.ask(owner, CutAsk::Pin).await
@@ -213,7 +213,7 @@ async fn a_restore_that_has_begun_and_meets_data_is_given_up_on_all_shards() {
     let group = GroupId(begun.shard.0);
     let begin = Restore::Begin { cluster: header.cluster, head: begun };
     let ask = Ask::Restore { backup: part.backup, step: begin };
-    let answer = part.router.ask_group(group, ask, PATIENCE).await.expect("it has an owner");
+    let answer = part.router.ask_group(group, ask, TIMEOUT).await.expect("it has an owner");
     assert_eq!(answer, Answer::Restore(RestoreAnswer::Done));
     let host = part.router.host(group).expect("a replica of each shard");
     host.machine().restoring().wait_for(|restoring| *restoring).await.expect("it runs");

@@ -185,19 +185,30 @@ pub fn understand<E: Entity>(
     key: &EntityKey,
 ) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
     let shard = || router.group_of(key).map_or(ShardId(0), |group| group.shard());
-    let rejection =
+    // Every other error would say that nothing has happened.
+    let unreadable = |error: String| {
+        tracing::error!(entity = %key, error, "a command has taken effect, but this build cannot read its reply");
+        Unavailable::OutcomeUnknown { shard: shard() }
+    };
+    let read_reply = |bytes: &[u8]| decode::<E, _>("reply", bytes).map_err(unreadable);
+    let read_rejection =
         |bytes: &[u8]| decode::<E, _>("rejection", bytes).map_err(|why| Unavailable::caller_too_old(key, why));
+    answer_of(reply, shard, read_reply, read_rejection)
+}
+
+/// Converts the last reply to a command, with decoders for the entity's own reply and rejection.
+pub fn answer_of<T, R>(
+    reply: CommandReply,
+    shard: impl FnOnce() -> ShardId,
+    read_reply: impl FnOnce(&[u8]) -> Result<T, Unavailable>,
+    read_rejection: impl FnOnce(&[u8]) -> Result<R, Unavailable>,
+) -> Result<Answer<T>, AskError<R>> {
     match reply {
-        CommandReply::Done { reply, version, replayed, receipt } => match decode::<E, _>("reply", &reply) {
-            Ok(reply) => Ok(Answer { reply, version, replayed, receipt }),
-            // Every other error would say that nothing has happened.
-            Err(error) => {
-                tracing::error!(entity = %key, error, "a command has taken effect, but this build cannot read its reply");
-                Err(Unavailable::OutcomeUnknown { shard: shard() }.into())
-            }
-        },
-        CommandReply::Rejected(bytes) => Err(AskError::Rejected(rejection(&bytes)?)),
-        CommandReply::RejectedBefore(bytes) => Err(AskError::RejectedBefore(rejection(&bytes)?)),
+        CommandReply::Done { reply, version, replayed, receipt } => {
+            Ok(Answer { reply: read_reply(&reply)?, version, replayed, receipt })
+        }
+        CommandReply::Rejected(bytes) => Err(AskError::Rejected(read_rejection(&bytes)?)),
+        CommandReply::RejectedBefore(bytes) => Err(AskError::RejectedBefore(read_rejection(&bytes)?)),
         CommandReply::IdempotencyKeyReused => Err(AskError::IdempotencyKeyReused),
         CommandReply::VersionMismatch { actual } => Err(AskError::VersionMismatch { actual }),
         CommandReply::Unavailable(why) => Err(why.into()),

@@ -209,8 +209,8 @@ impl Cluster {
     /// [`ClockHand::advance`](super::ClockHand::advance).
     ///
     /// # Panics
-    /// If the clock cannot be moved: other kinds of cluster need a [`Clock::movable`](super::Clock::movable), and all nodes in this process.
-    /// Also if an effect is still due after 30 seconds, such as a tell that its receiver refuses.
+    /// If the clock cannot be moved: other kinds of cluster need a [`Clock::movable`](super::Clock::movable), and all
+    /// nodes in this process. Also if an effect is still due after 30 seconds, such as a tell that its receiver refuses.
     pub async fn advance(&self, by: Duration) {
         advance::advance(self.nodes(), by).await;
     }

@@ -370,7 +370,10 @@ impl Cluster {
         self.node().membership_of_cluster().map_or(deadline, |member| member.router.extend_for_switch(deadline))
     }
 
-    /// The lineage of the cluster from which the backup was taken.
+    /// The lineage of this cluster, as the replicas on this node know it. It is complete at the owner of shard 0.
+    ///
+    /// # Errors
+    /// This node has not joined a cluster.
     pub async fn lineage(&self) -> Result<Lineage, Unavailable> {
         Lineage::of_replicas(&self.way().await?.0)
     }

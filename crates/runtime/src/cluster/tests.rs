@@ -29,7 +29,7 @@ use std::{
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A counter that refuses 0.
-pub(super) struct Tally;
+pub struct Tally;
 
 impl Entity for Tally {
     const TYPE: &'static str = "tally";

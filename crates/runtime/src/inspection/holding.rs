@@ -118,8 +118,9 @@ impl<'a> Holds<'a> {
         let local = self.local();
         let is_owner =
             self.router.serving_hosts().iter().any(|host| host.group().id() != GroupId::CATALOG && host.is_serving());
+        let has_no_shards = || self.router.layout().groups().all(|group| self.router.placement(group).is_none());
         // An owner learns of a hold at once, so the usual case needs no request.
-        if local.is_none() && is_owner || self.router.shards() == 0 {
+        if local.is_none() && is_owner || has_no_shards() {
             return local;
         }
         let known = match local {

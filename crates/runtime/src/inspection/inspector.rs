@@ -6,7 +6,10 @@
 use super::Resolved;
 use crate::{
     admission,
-    caller::{self, AskError, AskOptions, EntityStatus, History, OWNERS_ASKED, Page, entity::check_idempotency},
+    caller::{
+        self, AskError, AskOptions, EntityStatus, History, OWNERS_ASKED, Page,
+        entity::{answer_of, check_idempotency},
+    },
     catalog::Catalog,
     owner::{
         Answer, Ask,
@@ -186,21 +189,8 @@ impl Inspector {
         if !matches!(reply, CommandReply::Done { .. } | CommandReply::Unknown) {
             admission::remove_change();
         }
-        match reply {
-            CommandReply::Done { reply, version, replayed, receipt } => {
-                Ok(caller::Answer { reply: self.json.reply(&reply).unwrap_or_default(), version, replayed, receipt })
-            }
-            CommandReply::Rejected(bytes) => Err(AskError::Rejected(self.json.reason(&bytes))),
-            CommandReply::RejectedBefore(bytes) => Err(AskError::RejectedBefore(self.json.reason(&bytes))),
-            CommandReply::IdempotencyKeyReused => Err(AskError::IdempotencyKeyReused),
-            CommandReply::VersionMismatch { actual } => Err(AskError::VersionMismatch { actual }),
-            CommandReply::Unavailable(why) => Err(why.into()),
-            CommandReply::Unknown => Err(Unavailable::OutcomeUnknown { shard }.into()),
-            CommandReply::NotOwner { .. }
-            | CommandReply::TryAgain
-            | CommandReply::Duplicate
-            | CommandReply::PartlyRead { .. } => Err(Unavailable::NoQuorum { shard }.into()),
-        }
+        let read_reply = |bytes: &[u8]| Ok(self.json.reply(bytes).unwrap_or_default());
+        answer_of(reply, || shard, read_reply, |bytes| Ok(self.json.reason(bytes)))
     }
 
     /// Stops or resumes an entity. Never fails with [`AskError::Rejected`].

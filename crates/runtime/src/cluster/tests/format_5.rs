@@ -1,6 +1,6 @@
 //! The bytes of format 5 that `tests/releases/compat/make.py` cannot record, because no HTTP request causes them.
 
-use crate::{cluster::feed::StoredCursor, owner::hosted::Lease, replica::entry::Item};
+use crate::{feed::StoredCursor, owner::hosted::Lease, replica::entry::Item};
 use quorate_entity::{Entity, ShardId, codec, wire};
 
 #[test]
