@@ -70,7 +70,7 @@ async fn quiet_shards_and_the_catalog_do_not_keep_the_whole_journal() {
         let held = segments(dir.path());
         assert!(tokio::time::Instant::now() < deadline, "{held} segments of 1 MiB after {written} MiB of writes");
     }
-    cluster.leave().await.expect("stopped");
+    cluster.shutdown().await;
     drop(cluster);
 
     let cluster = start(dir.path()).await;
@@ -81,5 +81,5 @@ async fn quiet_shards_and_the_catalog_do_not_keep_the_whole_journal() {
     let busy = cluster.entity::<Page>("busy").state(Consistency::Linearizable).await.expect("read");
     assert_eq!(busy.state, PAGE_BYTES);
     assert!(busy.version >= PAGES as u64);
-    cluster.leave().await.expect("stopped");
+    cluster.shutdown().await;
 }

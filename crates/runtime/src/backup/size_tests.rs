@@ -2,13 +2,8 @@
 
 use super::{BackupId, ShardHead};
 use crate::{
-    catalog::Catalog,
-    cluster::{
-        Clock, Cluster, Consistency,
-        builder::{in_memory_configs, in_memory_links},
-    },
-    node::{Engines, Node},
-    owner::{Answer, Ask, Services},
+    cluster::{Clock, Cluster, Consistency, builder::in_memory_configs, tests::start_node},
+    owner::{Answer, Ask},
     replica::{
         Registry,
         rows::keys,
@@ -18,7 +13,7 @@ use crate::{
 use bytes::Bytes;
 use futures::{TryStreamExt as _, future::join_all, stream};
 use quorate_entity::{ClusterId, Context, Decision, Entity, GroupId, ShardId};
-use quorate_net::{impairment::Impairments, transport::memory::Network};
+use quorate_net::transport::memory::Network;
 use std::{sync::Arc, time::Duration};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -79,12 +74,7 @@ async fn revoked_pin_fails_the_backup_with_its_cause() {
     let storage = Arc::new(Watched::default());
     let reads = storage.reads.clone();
     let config = in_memory_configs(1).swap_remove(0);
-    let links = in_memory_links(&Network::new(), &config, Impairments::none());
-    let mut registry = Registry::default();
-    registry.add_entity::<Catalog>();
-    let engines =
-        Engines { storage, empty: None, links, gossip: None, clock: Clock::movable().0, faults: None, boot_id: 1 };
-    let node = Node::start(config, (Arc::new(registry), Services::default()), engines).await.expect("starts");
+    let node = start_node(&Network::new(), config, Registry::default(), storage, Clock::movable().0).await;
     let cluster = Cluster::of(vec![node]);
     cluster.ready(TIMEOUT).await.expect("ready");
 

@@ -34,7 +34,7 @@ use std::{
     any::{Any, TypeId},
     collections::BTreeSet,
     fmt::Display,
-    path::{Path, PathBuf},
+    path::Path,
     sync::Arc,
     time::Duration,
 };
@@ -61,7 +61,7 @@ pub struct Builder {
 /// A change of a node's configuration.
 type Change = Box<dyn Fn(&mut Config) + Send>;
 
-enum Kind {
+pub(super) enum Kind {
     /// With its own ports and directory.
     Networked(Box<Config>),
     /// With its own directory and no ports.
@@ -88,7 +88,7 @@ pub struct Environment {
 /// `quorate::Builder` documents the methods that it passes on.
 #[doc(hidden)]
 impl Builder {
-    fn of(kind: Kind) -> Self {
+    pub(super) fn of(kind: Kind) -> Self {
         let mut registry = Registry::default();
         registry.add_entity::<Catalog>();
         // A build without hosted actors or consumers must open the data of one with them.
@@ -107,22 +107,6 @@ impl Builder {
             declared: BTreeSet::new(),
             problem: None,
         }
-    }
-
-    pub(super) fn for_node(config: Config) -> Self {
-        Self::of(Kind::Networked(Box::new(config)))
-    }
-
-    pub(super) fn single_node(data_dir: PathBuf) -> Self {
-        Self::of(Kind::SingleNode(Box::new(Config::for_node("node-1", data_dir))))
-    }
-
-    pub(super) fn in_memory(nodes: usize, network: transport::memory::Network) -> Self {
-        Self { clock: Clock::movable().0, ..Self::of(Kind::InMemory { nodes: nodes.max(1), network }) }
-    }
-
-    pub(super) fn simulated(config: Config, environment: Environment) -> Self {
-        Self::of(Kind::Simulated(Box::new(config), environment))
     }
 
     pub fn entity<E: Entity>(mut self) -> Self {

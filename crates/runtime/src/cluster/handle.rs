@@ -4,10 +4,11 @@
 
 use super::{
     advance,
-    builder::{Builder, Environment},
+    builder::{Builder, Environment, Kind},
 };
 use crate::{
     caller::{Caller, catalog_is_silent},
+    clock::Clock,
     config::Config,
     node::{
         Node,
@@ -49,23 +50,23 @@ impl Drop for Nodes {
 #[doc(hidden)]
 impl Cluster {
     pub fn builder(config: Config) -> Builder {
-        Builder::for_node(config)
+        Builder::of(Kind::Networked(Box::new(config)))
     }
 
     pub fn single_node(data_dir: impl Into<PathBuf>) -> Builder {
-        Builder::single_node(data_dir.into())
+        Builder::of(Kind::SingleNode(Box::new(Config::for_node("node-1", data_dir.into()))))
     }
 
     pub fn in_memory(nodes: usize) -> Builder {
-        Builder::in_memory(nodes, transport::memory::Network::new())
+        Self::in_memory_over(transport::memory::Network::new(), nodes)
     }
 
     pub fn in_memory_over(network: transport::memory::Network, nodes: usize) -> Builder {
-        Builder::in_memory(nodes, network)
+        Builder::of(Kind::InMemory { nodes: nodes.max(1), network }).clock(Clock::movable().0)
     }
 
     pub fn simulated(config: Config, environment: Environment) -> Builder {
-        Builder::simulated(config, environment)
+        Builder::of(Kind::Simulated(Box::new(config), environment))
     }
 
     #[must_use]
@@ -209,8 +210,8 @@ impl Cluster {
     /// [`ClockHand::advance`](super::ClockHand::advance).
     ///
     /// # Panics
-    /// If the clock cannot be moved: other kinds of cluster need a [`Clock::movable`](super::Clock::movable), and all
-    /// nodes in this process. Also if an effect is still due after 30 seconds, such as a tell that its receiver refuses.
+    /// If the clock cannot be moved: other kinds of cluster need a [`Clock::movable`], and all nodes in this process.
+    /// Also if an effect is still due after 30 seconds, such as a tell that its receiver refuses.
     pub async fn advance(&self, by: Duration) {
         advance::advance(self.nodes(), by).await;
     }

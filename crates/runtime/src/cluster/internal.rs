@@ -293,28 +293,6 @@ impl Cluster {
         leaving::remove(&self.catalog_caller().await?, name, idempotency).await
     }
 
-    /// Leaves the cluster permanently, then stops: [`Cluster::remove`] of this node, then [`Cluster::shutdown`]. It
-    /// returns after the node's shards are filled on other nodes, or earlier if the node fails or is shut down. If no
-    /// node stays behind (the last node, or a cluster that is entirely in this process), it only stops.
-    ///
-    /// # Errors
-    /// [`Unavailable`]: the cluster cannot decide it at the moment. The node keeps running.
-    pub async fn leave(&self) -> Result<(), Unavailable> {
-        if self.nodes().len() == 1 {
-            match self.remove(self.name(), None).await {
-                Ok(_) => tokio::select! {
-                    () = self.left() => {}
-                    _ = self.failed() => {}
-                    () = self.node().stopping() => {}
-                },
-                Err(RemoveError::Unavailable(unavailable)) => return Err(unavailable),
-                Err(RemoveError::LastMember(_) | RemoveError::NotFound(_) | RemoveError::IdempotencyKeyReused) => {}
-            }
-        }
-        self.shutdown().await;
-        Ok(())
-    }
-
     /// The settings that this node compares with its cluster.
     pub fn shared_settings(&self) -> &SharedSettings {
         &self.node().registry().settings

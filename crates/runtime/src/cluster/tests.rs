@@ -69,7 +69,7 @@ async fn start_with(network: &Network, storages: &[Arc<MemoryStorage>], clocks: 
 }
 
 /// Starts a node that has the catalog and [`Tally`], besides the types in `registry`.
-pub(super) async fn start_node(
+pub async fn start_node(
     network: &Network,
     config: Config,
     mut registry: Registry,
