@@ -1,10 +1,14 @@
+//! Backups of all shards at one moment, and restores.
+
 mod annex;
 mod cut;
 mod download;
 mod file;
 mod format;
 mod lineage;
+pub mod pins;
 mod restore;
+pub mod restorer;
 mod salvage;
 mod settings;
 #[cfg(test)]

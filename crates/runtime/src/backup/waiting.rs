@@ -4,11 +4,7 @@
 //! answer as during a restore. A shard that has ever had a session does not wait, so the variable cannot stop a cluster
 //! that is in use.
 
-use crate::{
-    caller::known_shards,
-    owner::{Answer, Ask, hold::HoldAsk},
-    routing::Router,
-};
+use crate::{caller::known_shards, inspection::hold::HoldAsk, routing::Router};
 use quorate_entity::ShardId;
 use std::{env, ffi::OsStr, time::Duration};
 
@@ -33,7 +29,7 @@ pub fn warning(router: &Router) -> Option<String> {
 pub async fn last_shard_serves(router: &Router) -> bool {
     let Ok(shards) = known_shards(router) else { return false };
     let last = ShardId(shards - 1);
-    matches!(router.ask_shard(last, Ask::Hold(HoldAsk::Look), ANSWER_TIMEOUT).await, Ok(Answer::Hold(_)))
+    router.ask_shard(last, HoldAsk::Look, ANSWER_TIMEOUT).await.is_ok()
 }
 
 /// True if the environment asks this process to wait for a restore.

@@ -3,9 +3,8 @@
 use super::Cluster;
 use crate::{
     admission,
-    owner::hosted::{ActorAsk, Awaited, Hosted, encode},
+    hosted::{self, ActorAsk, Awaited, Hosted, HostedTypes},
     request::Unavailable,
-    routing::Router,
 };
 use bytes::Bytes;
 use quorate_entity::{EntityKey, ShardId, codec};
@@ -65,24 +64,24 @@ impl<A: Hosted> HostedRef<A> {
     async fn send(&self, request: A::Request, awaited: Awaited) -> Result<Bytes, Unavailable> {
         let invalid = |detail| Unavailable::Invalid { detail };
         EntityKey::check_id(&self.id).map_err(|error| invalid(error.to_string()))?;
-        let request = encode("request", &request).map_err(|error| invalid(error.to_string()))?.into();
+        let request = hosted::encode("request", &request).map_err(|error| invalid(error.to_string()))?.into();
         let ask = ActorAsk { name: A::NAME.into(), id: self.id.clone(), request, time_left: self.timeout };
         let router = self.cluster.node().router(self.timeout).await?;
         // `Hosting::waiting_max` limits these requests, because their time is that of the app's own code.
         admission::note_begun();
         admission::begin_long_wait();
         admission::add_change();
-        let answer = router.ask_actor(ask, awaited).await;
+        let answer = hosted::send(&router, ask, awaited).await;
         if answer.as_ref().is_err_and(|why| !why.is_outcome_unknown()) {
             admission::remove_change();
         }
-        answer.map_err(|why| explain(&router, A::NAME, &self.id, why))
+        answer.map_err(|why| explain(&self.cluster.node().services.hosted, A::NAME, &self.id, why))
     }
 }
 
 /// Names a rollout as the cause of an error, if it is.
-fn explain(router: &Router, name: &str, id: &str, why: Unavailable) -> Unavailable {
-    let Some(known) = router.hosted().get(name) else { return why };
+fn explain(types: &HostedTypes, name: &str, id: &str, why: Unavailable) -> Unavailable {
+    let Some(known) = types.get(name) else { return why };
     if matches!(why, Unavailable::UnknownType { .. }) {
         Unavailable::too_old_for_actor(name, "it is not registered there")
     } else if known.allows(id) && matches!(why, Unavailable::Invalid { .. }) {

@@ -27,16 +27,23 @@ pub(crate) mod upkeep;
 
 pub use crate::{
     caller::{Answer, AskError, AskOptions, EntityStatus, Page, Recorded, Snapshot},
-    comparison::RefillError,
-    feed::{
-        FEED_LIMIT_MAX, FEED_WAIT_MAX, FeedBatch, FeedCursor, FeedOptions, FeedPage, FeedPart, FeedSettings, FeedStatus,
-    },
-    inspection::{HOLD_WAIT_MAX, Held, HoldError, HoldStatus, ResolveError, Resolved},
-    request::{Consistency, Idempotency, Receipt, Unavailable},
-    resharding::{GrowError, Growth, GrowthPlan, MemberNeeds, MoveStatus, MoveStep},
-};
-pub use crate::{
     clock::{Clock, ClockHand},
+    comparison::{
+        RefillError,
+        requests::{ComparedRows, ReplicaStatus},
+    },
+    feed::{
+        FEED_LIMIT_MAX, FEED_WAIT_MAX, FeedBatch, FeedCursor, FeedOptions, FeedPage, FeedPart, FeedSettings,
+        FeedStatus,
+        changes::{ChangeKind, FeedChange, FeedEvent, FeedJson},
+        messages::FeedError,
+    },
+    hosted::{Hosted, Hosting},
+    inspection::{
+        HOLD_WAIT_MAX, Held, HoldError, HoldStatus, ResolveError, Resolved,
+        effects::{DeadEffect, DeadLetterStatus, TaskState, TaskStatus},
+        gauges::ShardGauge,
+    },
     node::{
         audit::{Finding, ShardHash, Violation},
         events::{
@@ -47,17 +54,6 @@ pub use crate::{
             FAULT_DURATION_MAX, FAULTS_MAX, FaultDirection, FaultError, FaultKind, FaultPath, FaultStatus, FaultSwitch,
         },
         types::{CutLink, MemberStatus, NodeStatus, Phase, ShardProblem, ShardStatus},
-    },
-    owner::{
-        comparison::{ComparedRows, ReplicaStatus},
-        feed::{
-            changes::{ChangeKind, FeedChange, FeedEvent, FeedJson},
-            messages::FeedError,
-        },
-        gauges::ShardGauge,
-        hosted::{Hosted, Hosting},
-        inspection::{DeadEffect, DeadLetterStatus, TaskState, TaskStatus},
-        services::{ChangesOf, KeptReplyError, OwnedShard, OwnerService},
     },
     replica::{
         applied::dead_letters::{EffectId, InvalidEffectId},
@@ -73,6 +69,9 @@ pub use crate::{
         task_queue::TaskQueue,
     },
     replication::RowSum,
+    request::{Consistency, Idempotency, Receipt, Unavailable},
+    resharding::{GrowError, Growth, GrowthPlan, MemberNeeds, MoveStatus, MoveStep},
+    services::{ChangesOf, KeptReplyError, OwnedShard, OwnerService},
 };
 pub use builder::{Builder, Environment, StartError};
 pub use entity_ref::{EntityRef, EventsError, Settling};
@@ -89,8 +88,10 @@ pub use shard_feed::ShardFeed;
 #[doc(hidden)]
 pub mod inspector {
     pub use crate::{
-        inspection::{Inspector, JsonEvent, Pending},
-        owner::inspector::{PendingTell, PendingTimer, Refusals},
+        inspection::{
+            Inspector, JsonEvent, Pending,
+            entities::{PendingTell, PendingTimer, Refusals},
+        },
         replica::applied::{ListedId, RejectedTell},
     };
 }

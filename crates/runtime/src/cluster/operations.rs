@@ -1,12 +1,13 @@
 //! The methods of [`Cluster`] for operators: the feed's settings, dead letters, holds, receipts, resharding and backups.
 
-use super::{Cluster, DeadLetterStatus, EffectId, ReceiptStatus, TaskStatus, receipt};
+use super::{Cluster, DeadLetterStatus, EffectId, FeedError, ReceiptStatus, TaskStatus, receipt};
 use crate::{
     backup::{Backup, RestoreError, RestoredBackup, RestoredSettings, restore},
     caller::{Page, Tokens},
     catalog::SettingDifference,
-    feed::{FeedError, FeedSettings, FeedStatus, Feeds},
-    inspection::{AllEffects, Held, HoldError, Holds, Resolution, ResolveError, Resolved},
+    comparison::Replicas,
+    feed::{FeedSettings, FeedStatus, Feeds},
+    inspection::{AllEffects, Held, HoldError, Holds, ResolveError, Resolved, effects::Resolution},
     request::{Idempotency, Receipt, Unavailable},
     resharding::{GrowError, Growth, GrowthPlan, Resharding},
 };
@@ -104,7 +105,8 @@ impl Cluster {
     /// # Errors
     /// Those that [`Cluster::grow`] would have.
     pub async fn plan_growth(&self, shards: u16) -> Result<GrowthPlan, GrowError> {
-        self.resharding().await?.plan(shards).await
+        let resharding = Resharding(self.member().await?);
+        Box::pin(resharding.plan(shards, Replicas(&resharding.0).wrong_shard())).await
     }
 
     /// Begins a move to `shards` shards, which must be a multiple of the present number. The cluster copies its data in
@@ -115,7 +117,8 @@ impl Cluster {
     /// # Errors
     /// [`GrowError`].
     pub async fn grow(&self, shards: u16) -> Result<(), GrowError> {
-        self.resharding().await?.begin(shards).await
+        let plan = self.plan_growth(shards).await?;
+        Resharding(self.member().await?).begin(&plan).await
     }
 
     /// Cancels the move that is under way. The old shards go on, and the copy is deleted. Repeating the call changes
@@ -124,7 +127,7 @@ impl Cluster {
     /// # Errors
     /// [`GrowError::NoMove`] if the cluster has switched before.
     pub async fn cancel_growth(&self) -> Result<(), GrowError> {
-        self.resharding().await?.cancel().await
+        Resharding(self.member().await?).cancel().await
     }
 
     /// The number of shards, and the progress of a move.
@@ -132,7 +135,7 @@ impl Cluster {
     /// # Errors
     /// The catalog has no quorum.
     pub async fn growth(&self) -> Result<Growth, Unavailable> {
-        self.resharding().await?.status().await
+        Resharding(self.member().await?).status().await
     }
 
     /// Takes a backup of all shards at one moment during this call. Writes wait during the cut: two rounds of
@@ -188,9 +191,5 @@ impl Cluster {
     async fn effects(&self) -> Result<AllEffects, Unavailable> {
         let (router, timeout) = self.way().await?;
         Ok(AllEffects { router, timeout })
-    }
-
-    async fn resharding(&self) -> Result<Resharding<'_>, Unavailable> {
-        Ok(Resharding { member: self.member().await?, config: self.config() })
     }
 }

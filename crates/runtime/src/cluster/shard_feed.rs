@@ -2,7 +2,7 @@
 
 use super::Cluster;
 use crate::{
-    feed::{FeedCursor, FeedError, FeedOptions, FeedPage, Feeds},
+    feed::{FeedCursor, FeedOptions, FeedPage, Feeds, messages::FeedError},
     request::Unavailable,
 };
 use quorate_entity::ShardId;

@@ -1,15 +1,14 @@
 //! Shows which replicas are wrong, and lets an operator name one.
 
+use super::requests::{ListReplicas, ReadStateHash, ReplicaStatus, replica_statuses};
 use crate::{
-    owner::{Answer, Ask, ShardRequest, comparison::ReplicaStatus},
-    replication::Service,
+    clock::deadline_after,
     request::Unavailable,
     routing::{InCluster, Router},
 };
 use futures::future::join_all;
 use quorate_entity::{GroupId, NodeId, ShardId};
 use std::time::Duration;
-use tokio::time::Instant;
 
 /// Time limit for the answers of the other members.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -40,9 +39,15 @@ impl Replicas<'_> {
         let router = &self.0.router;
         let others = self.0.view.members().into_iter().filter(|member| member.node != router.me());
         let theirs = join_all(others.map(|member| replicas_on(router, member.node))).await;
-        let mut all: Vec<_> = theirs.into_iter().flatten().chain(router.replica_statuses()).collect();
+        let mut all: Vec<_> = theirs.into_iter().flatten().chain(replica_statuses(router)).collect();
         all.sort_unstable_by_key(|replica| (replica.shard, replica.node));
         all
+    }
+
+    /// The first shard with a replica that is barred, or differs from another one.
+    pub async fn wrong_shard(&self) -> Option<ShardId> {
+        let replicas = self.all().await;
+        replicas.iter().find(|one| one.bar.is_some() || !one.differs_from.is_empty()).map(|wrong| wrong.shard)
     }
 
     /// Bars this node's replica, unless no other one could be the source of its refill.
@@ -56,7 +61,10 @@ impl Replicas<'_> {
         };
         let (purged, sources) = (host.group().purged_index(), self.all().await.into_iter().filter(is_source));
         let hashes =
-            join_all(sources.map(|source| router.state_hash_at(source.node, host.group().id(), ASK_TIMEOUT))).await;
+            join_all(sources.map(|source| {
+                router.ask_node(source.node, host.group().id(), ReadStateHash, deadline_after(ASK_TIMEOUT))
+            }))
+            .await;
         let furthest =
             hashes.into_iter().flatten().map(|hash| hash.now.index).max().ok_or(RefillError::NoSource(shard))?;
         // A barred replica sends no snapshot, so such a source could never catch up, and the shard would have no owner.
@@ -71,9 +79,5 @@ impl Replicas<'_> {
 }
 
 async fn replicas_on(router: &Router, node: NodeId) -> Vec<ReplicaStatus> {
-    let request = ShardRequest { group: GroupId::CATALOG, ask: Ask::Replicas };
-    match router.send(node, Service::Shard, &request, Instant::now() + ASK_TIMEOUT).await {
-        Ok(Answer::Replicas(replicas)) => replicas,
-        _ => Vec::new(),
-    }
+    router.ask_node(node, GroupId::CATALOG, ListReplicas, deadline_after(ASK_TIMEOUT)).await.unwrap_or_default()
 }

@@ -7,11 +7,16 @@
 //! After a move to more shards, a reader stores the cursors of all successors before its own. So a new shard either has a
 //! cursor, or can compute it from that of an old shard.
 
-use super::{ChangeKind, FeedChange, FeedCursor, FeedError, FeedOptions, Feeds};
+use super::{
+    FeedCursor, FeedOptions, Feeds,
+    changes::{ChangeKind, FeedChange},
+    messages::FeedError,
+};
 use crate::{
     caller::{AskError, AskOptions, known_shards},
-    owner::{consumers::ConsumerReport, services::OwnedShard},
+    inspection::consumers::ConsumerReport,
     replica::rows::keys::CURSOR_TYPE,
+    services::OwnedShard,
 };
 use futures::future::BoxFuture;
 use quorate_entity::{Context, Decision, Effect, Entity, ShardId};

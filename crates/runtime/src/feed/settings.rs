@@ -7,16 +7,13 @@
 //! An ordinary entity keeps them, so they are in backups. The caller of a change sends them to all shards. So does the
 //! entity's owner, because the caller may die, and because restored shards have no settings. Nothing polls.
 
-use super::{FeedCursor, pages::Pages};
+use super::{FeedCursor, messages::FeedError, pages::Pages, shard::SetFeed};
 use crate::{
     caller::{AskError, AskOptions, Caller, known_shards},
     clock::millis,
-    owner::{
-        feed::messages::{FeedAnswer, FeedAsk, FeedError},
-        services::OwnedShard,
-    },
     replica::{applied::feed::Settings, rows::keys::FEED_SETTINGS_TYPE},
     request::Unavailable,
+    services::OwnedShard,
 };
 use futures::future::join_all;
 use quorate_entity::{Context, Decision, Entity, ShardId};
@@ -172,9 +169,7 @@ impl Feeds {
 impl Pages<'_> {
     /// Gives the shard these settings, unless it has them or later ones.
     pub(super) async fn send_settings(&self, settings: Settings) -> Result<FeedPart, Unavailable> {
-        let FeedAnswer::Bounds(bounds) = self.ask(FeedAsk::Set(settings), Duration::ZERO).await? else {
-            return Err(Unavailable::unexpected_reply());
-        };
+        let bounds = self.ask(SetFeed(settings), Duration::ZERO).await?;
         let shard = self.shard;
         let cursors = bounds.map(|(oldest, newest)| (FeedCursor::at(shard, oldest), FeedCursor::at(shard, newest)));
         let (oldest, newest) = cursors.unzip();

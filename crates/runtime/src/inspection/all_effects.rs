@@ -1,15 +1,14 @@
 //! Tasks and dead letters of the whole cluster. The owners of all shards are asked, a few at a time, in the order of
 //! the shards. Operators also retry and discard dead letters.
 
+use super::effects::{
+    Changed, DeadLetterStatus, ListJobs, ListLetters, PAGE_MAX, ReadLetter, Resolution, ResolveLetter, TaskStatus,
+};
 use crate::{
     caller::{OWNERS_ASKED, Page, entity::check_idempotency},
-    owner::{
-        Answer, Ask,
-        inspection::{DeadLetterStatus, PAGE_MAX, Resolution, TaskStatus},
-    },
     replica::EffectId,
     request::{Idempotency, Unavailable},
-    routing::Router,
+    routing::{Request, Router},
 };
 use futures::{StreamExt, stream};
 use quorate_entity::ShardId;
@@ -45,12 +44,7 @@ pub struct AllEffects {
 
 impl AllEffects {
     pub async fn tasks(&self, after: Option<EffectId>, limit: usize) -> Result<Page<TaskStatus>, Unavailable> {
-        let ask = |after, limit| Ask::Tasks { after, limit };
-        let read = |answer| match answer {
-            Answer::Tasks(tasks) => Ok(tasks),
-            _ => Err(Unavailable::unexpected_reply()),
-        };
-        self.page(after, limit, ask, read).await
+        self.page(after, limit, |after, limit| ListJobs { after, limit }).await
     }
 
     pub async fn dead_letters(
@@ -58,12 +52,7 @@ impl AllEffects {
         after: Option<EffectId>,
         limit: usize,
     ) -> Result<Page<DeadLetterStatus>, Unavailable> {
-        let ask = |after, limit| Ask::DeadLetters { after, limit };
-        let read = |answer| match answer {
-            Answer::DeadLetters(letters) => Ok(letters),
-            _ => Err(Unavailable::unexpected_reply()),
-        };
-        self.page(after, limit, ask, read).await
+        self.page(after, limit, |after, limit| ListLetters { after, limit }).await
     }
 
     pub async fn dead_letter(&self, id: EffectId) -> Result<Option<(DeadLetterStatus, Vec<u8>)>, Unavailable> {
@@ -71,10 +60,7 @@ impl AllEffects {
         if id.shard.0 >= router.shards() {
             return Ok(None);
         }
-        match router.ask_shard(id.shard, Ask::DeadLetter { number: id.number }, timeout).await? {
-            Answer::DeadLetter(letter) => Ok(letter),
-            _ => Err(Unavailable::unexpected_reply()),
-        }
+        router.ask_shard(id.shard, ReadLetter { number: id.number }, timeout).await
     }
 
     pub async fn resolve(
@@ -88,27 +74,25 @@ impl AllEffects {
         if id.shard.0 >= router.shards() {
             return Err(ResolveError::NotFound(id));
         }
-        let ask = Ask::Resolve { number: id.number, resolution, idempotency };
+        let ask = ResolveLetter { number: id.number, resolution, idempotency };
         match router.ask_shard(id.shard, ask, timeout).await? {
-            Answer::Resolved { replayed } => Ok(Resolved { replayed }),
-            Answer::NoSuchLetter => Err(ResolveError::NotFound(id)),
-            Answer::IdempotencyKeyReused => Err(ResolveError::IdempotencyKeyReused),
-            _ => Err(Unavailable::unexpected_reply().into()),
+            Changed::Done { replayed } => Ok(Resolved { replayed }),
+            Changed::NoSuchLetter => Err(ResolveError::NotFound(id)),
+            Changed::IdempotencyKeyReused => Err(ResolveError::IdempotencyKeyReused),
         }
     }
 
     /// Reads shard after shard until the page is full and `has_more` is known.
-    async fn page<T>(
+    async fn page<T, R: Request<Response = Vec<T>>>(
         &self,
         after: Option<EffectId>,
         limit: usize,
-        ask: impl Fn(u64, u32) -> Ask,
-        read: impl Fn(Answer) -> Result<Vec<T>, Unavailable>,
+        ask: impl Fn(u64, u32) -> R,
     ) -> Result<Page<T>, Unavailable> {
         let Self { ref router, timeout } = *self;
         let limit = limit.min(PAGE_MAX);
         let first = after.map_or(0, |id| id.shard.0);
-        let (ask, read) = (&ask, &read);
+        let ask = &ask;
         let all = |shards| async move {
             let requests = (first..shards).map(|shard| {
                 let after = after.filter(|id| id.shard.0 == shard).map_or(0, |id| id.number);
@@ -120,7 +104,7 @@ impl AllEffects {
             while data.len() <= limit
                 && let Some(answer) = answers.next().await
             {
-                data.extend(read(answer?)?);
+                data.extend(answer?);
             }
             Ok::<_, Unavailable>(data)
         };

@@ -3,7 +3,11 @@
 //!
 //! A caller must check `Feature::Inspector` before it lists ids, refusals or pending work, and before it sends a command.
 
-use super::Resolved;
+use super::{
+    Resolved,
+    effects::{Changed, PAGE_MAX, SetStopped, TaskStatus},
+    entities::{ListIds, PENDING_MAX, PendingTell, PendingTimer, ReadPending, ReadRefusals, Refusals, StoredPending},
+};
 use crate::{
     admission,
     caller::{
@@ -11,11 +15,6 @@ use crate::{
         entity::{answer_of, check_idempotency},
     },
     catalog::Catalog,
-    owner::{
-        Answer, Ask,
-        inspection::{PAGE_MAX, TaskStatus},
-        inspector::{InspectorAnswer, InspectorAsk, PENDING_MAX, PendingTell, PendingTimer, Refusals},
-    },
     replica::{
         applied::ListedId,
         registry::json::{JsonForms, variant_name},
@@ -24,7 +23,7 @@ use crate::{
         CausalChain, Cause, CommandReply, CommandRequest, Consistency, Idempotency, Query, QueryReply, QueryRequest,
         StoredEvent, StoredState, Unavailable,
     },
-    routing::Router,
+    routing::{Request, Router},
 };
 use futures::{StreamExt, stream};
 use quorate_entity::{Entity, EntityKey, GroupId, ShardId, Versioned, codec};
@@ -102,17 +101,15 @@ impl Inspector {
     /// The entities whose ids follow `after`: at most `limit`, and at most 100. Shorter ids come first.
     pub async fn ids(&self, after: Option<&str>, limit: usize) -> Result<Page<ListedId>, Unavailable> {
         let limit = limit.min(PAGE_MAX);
-        let ask = InspectorAsk::Ids {
+        let ask = ListIds {
             entity_type: self.entity_type.to_owned(),
             after: after.unwrap_or_default().to_owned(),
             limit: u32::try_from(limit + 1).unwrap_or(u32::MAX),
         };
-        let merge = |data: &mut Vec<ListedId>, answer| {
-            let InspectorAnswer::Ids(ids) = answer else { return Err(Unavailable::unexpected_reply()) };
+        let merge = |data: &mut Vec<ListedId>, ids: Vec<ListedId>| {
             data.extend(ids);
             data.sort_by(|a, b| a.order().cmp(&b.order()));
             data.truncate(limit + 1);
-            Ok(())
         };
         Ok(Page::first(self.ask_all(ask, merge).await?, limit))
     }
@@ -134,17 +131,12 @@ impl Inspector {
         let key = self.key(id)?;
         let Self { ref router, timeout, .. } = *self;
         let group = router.group_of(&key)?;
-        let ask = Ask::Inspector(InspectorAsk::Refusals(key.clone()));
-        match router.ask_owner(Box::new(|_| router.group_of(&key).unwrap_or(group)), ask, timeout).await? {
-            Answer::Inspector(InspectorAnswer::Refusals(refusals)) => Ok(refusals),
-            _ => Err(Unavailable::unexpected_reply()),
-        }
+        router.ask_owner(Box::new(|_| router.group_of(&key).unwrap_or(group)), ReadRefusals(key.clone()), timeout).await
     }
 
     /// The timers, tells and jobs of an entity. It asks all shards, because each may have tells to the entity.
     pub async fn pending(&self, id: &str) -> Result<Pending, Unavailable> {
-        let merge = |pending: &mut Pending, answer| {
-            let InspectorAnswer::Pending(stored) = answer else { return Err(Unavailable::unexpected_reply()) };
+        let merge = |pending: &mut Pending, stored: StoredPending| {
             for PendingTimer { name, at_ms, command } in stored.timers {
                 pending.timers.push(PendingTimer { name, at_ms, command: self.command_to(self.entity_type, command) });
             }
@@ -157,9 +149,8 @@ impl Inspector {
             pending.has_more |= cut(&mut pending.timers, PENDING_MAX);
             pending.has_more |= cut(&mut pending.tells, PENDING_MAX);
             pending.has_more |= cut(&mut pending.jobs, PENDING_MAX);
-            Ok(())
         };
-        self.ask_all(InspectorAsk::Pending(self.key(id)?), merge).await
+        self.ask_all(ReadPending(self.key(id)?), merge).await
     }
 
     /// Sends a command in its JSON form. A rejection is returned as its text. The reply is `null` if it cannot be shown.
@@ -208,11 +199,11 @@ impl Inspector {
         if group == GroupId::CATALOG {
             return Err(Unavailable::UnknownType { entity_type: entity_type.to_owned() }.into());
         }
-        let ask = Ask::SetStopped { key: key.clone(), stopped, idempotency };
+        let ask = SetStopped { key: key.clone(), stopped, idempotency };
         match router.ask_owner(Box::new(|_| router.group_of(&key).unwrap_or(group)), ask, timeout).await? {
-            Answer::Resolved { replayed } => Ok(Resolved { replayed }),
-            Answer::IdempotencyKeyReused => Err(AskError::IdempotencyKeyReused),
-            _ => Err(Unavailable::unexpected_reply().into()),
+            Changed::Done { replayed } => Ok(Resolved { replayed }),
+            Changed::IdempotencyKeyReused => Err(AskError::IdempotencyKeyReused),
+            Changed::NoSuchLetter => Err(Unavailable::unexpected_reply().into()),
         }
     }
 
@@ -241,13 +232,13 @@ impl Inspector {
     }
 
     /// Asks the owner of each group that can have entities of the type, and merges the answers.
-    async fn ask_all<T: Default>(
+    async fn ask_all<T: Default, R: Request + Clone>(
         &self,
-        ask: InspectorAsk,
-        merge: impl Fn(&mut T, InspectorAnswer) -> Result<(), Unavailable>,
+        ask: R,
+        merge: impl Fn(&mut T, R::Response),
     ) -> Result<T, Unavailable> {
         let Self { ref router, timeout, .. } = *self;
-        let (ask, merge) = (&Ask::Inspector(ask), &merge);
+        let (ask, merge) = (&ask, &merge);
         let all = |shards| async move {
             let requests: Vec<_> = if self.entity_type == Catalog::TYPE {
                 vec![router.ask_group(GroupId::CATALOG, ask.clone(), timeout)]
@@ -257,8 +248,7 @@ impl Inspector {
             let mut answers = stream::iter(requests).buffered(OWNERS_ASKED);
             let mut merged = T::default();
             while let Some(answer) = answers.next().await {
-                let Answer::Inspector(answer) = answer? else { return Err(Unavailable::unexpected_reply()) };
-                merge(&mut merged, answer)?;
+                merge(&mut merged, answer?);
             }
             Ok(merged)
         };

@@ -1,12 +1,14 @@
-//! Begins, shows and cancels a move to more shards. The catalog's owner carries it out: see `node::growth`.
+//! Begins, shows and cancels a move to more shards. The catalog's owner carries it out: see `coordinator`.
 
+use super::{
+    coordinator::look,
+    resources::{Resources, resources_of, spare_bytes},
+    shard::Progress,
+};
 use crate::{
     caller::{catalog_is_silent, founded},
     catalog::{Command, Layout, MOVES_MAX, Move, MoveStep as CatalogStep, View},
-    comparison::Replicas,
     config::{Config, memory_needed},
-    node::growth::{look, spare_bytes},
-    owner::moving::{Progress, Resources},
     request::{CommandReply, Unavailable},
     routing::{InCluster, Router, Routes},
 };
@@ -141,39 +143,38 @@ pub enum GrowError {
 }
 
 /// An operator's control of moves to more shards.
-pub struct Resharding<'a> {
-    pub member: InCluster,
-    pub config: &'a Config,
-}
+pub struct Resharding(pub InCluster);
 
-impl Resharding<'_> {
-    pub fn plan(&self, shards: u16) -> BoxFuture<'_, Result<GrowthPlan, GrowError>> {
-        Box::pin(async move {
-            let router = &self.member.router;
-            let view = self.catalog().await?;
-            let mut plan = GrowthPlan { from: view.shards, to: shards, members: Vec::new() };
-            let Some(to) = next_layout(&view, shards)? else { return Ok(plan) };
-            if router.serving_hosts().iter().any(|host| host.machine().is_restoring()) {
-                return Err(Unavailable::Restoring { shard: ShardId(0) }.into());
-            }
-            let replicas = Replicas(&self.member);
-            let (replicas, members) = tokio::join!(replicas.all(), needs(router, &view, to, self.config));
-            if let Some(wrong) = replicas.iter().find(|one| one.bar.is_some() || !one.differs_from.is_empty()) {
-                return Err(GrowError::WrongReplica(wrong.shard));
-            }
-            plan.members = members;
-            let shortages: Vec<String> = plan.members.iter().flat_map(MemberNeeds::shortages).collect();
-            if shortages.is_empty() { Ok(plan) } else { Err(GrowError::NoRoom(shortages.join("; "))) }
-        })
+impl Resharding {
+    /// `wrong_shard` finds a shard with a replica that must not be copied.
+    pub async fn plan(
+        &self,
+        shards: u16,
+        wrong_shard: impl Future<Output = Option<ShardId>>,
+    ) -> Result<GrowthPlan, GrowError> {
+        let InCluster { router, config, .. } = &self.0;
+        let view = self.catalog().await?;
+        let mut plan = GrowthPlan { from: view.shards, to: shards, members: Vec::new() };
+        let Some(to) = next_layout(&view, shards)? else { return Ok(plan) };
+        if router.serving_hosts().iter().any(|host| host.machine().is_restoring()) {
+            return Err(Unavailable::Restoring { shard: ShardId(0) }.into());
+        }
+        let (wrong_shard, members) = tokio::join!(wrong_shard, needs(router, &view, to, config));
+        if let Some(shard) = wrong_shard {
+            return Err(GrowError::WrongReplica(shard));
+        }
+        plan.members = members;
+        let shortages: Vec<String> = plan.members.iter().flat_map(MemberNeeds::shortages).collect();
+        if shortages.is_empty() { Ok(plan) } else { Err(GrowError::NoRoom(shortages.join("; "))) }
     }
 
-    pub async fn begin(&self, shards: u16) -> Result<(), GrowError> {
-        if self.plan(shards).await?.members.is_empty() {
+    pub async fn begin(&self, plan: &GrowthPlan) -> Result<(), GrowError> {
+        if plan.members.is_empty() {
             return Ok(());
         }
-        let view = self.change_catalog(Command::Grow { shards }).await?;
+        let view = self.change_catalog(Command::Grow { shards: plan.to }).await?;
         // The catalog has refused it if another caller was first.
-        match next_layout(&view, shards)? {
+        match next_layout(&view, plan.to)? {
             Some(_) if view.later.layouts.cancelled.is_none() => Err(catalog_is_silent().into()),
             _ => Ok(()),
         }
@@ -193,7 +194,7 @@ impl Resharding<'_> {
         Box::pin(async move {
             let view = self.catalog().await?;
             let moving = match view.later.layouts.next {
-                Some(next) => Some(status(next, &look(&self.member.router, next.from).await)),
+                Some(next) => Some(status(next, &look(&self.0.router, next.from).await)),
                 None => None,
             };
             Ok(Growth { shards: view.shards, moving, cancelled: view.later.0.layouts.cancelled })
@@ -202,15 +203,15 @@ impl Resharding<'_> {
 
     /// Reads the catalog at its owner. This node's routes are at least as new afterwards.
     async fn catalog(&self) -> Result<View, Unavailable> {
-        let view = founded(&self.member).await?;
-        self.member.router.set_routes(Routes::from(&view));
+        let view = founded(&self.0).await?;
+        self.0.router.set_routes(Routes::from(&view));
         Ok(view)
     }
 
     /// Returns the catalog after it has decided on a command.
     async fn change_catalog(&self, command: Command) -> Result<View, Unavailable> {
         let unknown = Unavailable::OutcomeUnknown { shard: GroupId::CATALOG.shard() };
-        match self.member.ask_catalog(&command).await {
+        match self.0.ask_catalog(&command).await {
             // The error of the read would say that nothing has happened.
             Ok(CommandReply::Done { .. }) => self.catalog().await.map_err(|_| unknown),
             Ok(CommandReply::Rejected(_)) => self.catalog().await,
@@ -252,7 +253,7 @@ fn next_layout(view: &View, shards: u16) -> Result<Option<Layout>, GrowError> {
 
 async fn needs(router: &Router, view: &View, to: Layout, config: &Config) -> Vec<MemberNeeds> {
     let mut members = view.members.clone();
-    let resources = join_all(members.iter().map(|member| router.resources_of(member.node, ASK_TIMEOUT))).await;
+    let resources = join_all(members.iter().map(|member| resources_of(router, member.node, ASK_TIMEOUT))).await;
     let answered = || members.iter().zip(&resources).filter_map(|(member, has)| Some((member.node, (*has)?)));
     let old_replicas = |node| view.layout().groups().filter(|group| view.may_hold(node, *group)).count();
     let stored: u64 = answered().map(|(_, has)| has.state_bytes).sum();
