@@ -506,7 +506,7 @@ impl BackupReader {
 mod tests {
     use super::*;
     use crate::{
-        cluster::backup::STATE_FORMAT,
+        backup::STATE_FORMAT,
         replica::transfer::backup::{Origin, encode_chunk},
     };
     use proptest::{collection::vec, prelude::*};

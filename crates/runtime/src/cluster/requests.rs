@@ -1,4 +1,4 @@
-//! The methods of [`Cluster`] that reach an app's entities, lists, actors and feeds, and its services at the owners of shards.
+//! The methods of [`Cluster`] that reach an app's entities, lists, actors, feeds and services.
 
 use super::{
     Cluster, EntityRef, Hosted, HostedRef, Listed, Listing, Page, ShardFeed,
