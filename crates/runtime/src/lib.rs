@@ -14,6 +14,7 @@
 //! | [`config`] | the options of a node |
 //! | `owner` | the path of a command at a shard's owner: entities, proposals, the outbox, timers, jobs |
 //! | `routing` | finds the owner of an entity, and sends requests there |
+//! | `caller` | takes the requests of apps and operators through admission, and decodes the replies |
 //! | `inspection`, `hosted`, `resharding`, `services`, `backup`, `feed`, `comparison` | parts with their own state and requests |
 //! | `shard` | puts a replica together from the owner and those parts |
 //! | `node` | the daemon: start and stop, roster, replicas, leadership, clocks, disk, health, audit |
@@ -27,6 +28,7 @@
 
 mod admission;
 mod backup;
+mod caller;
 mod catalog;
 mod clock;
 pub mod cluster;

@@ -2,6 +2,7 @@
 //! while their owner changes.
 
 mod format_5;
+mod growth;
 
 use super::{
     Answer, AskError, AskOptions, Clock, Cluster,
@@ -28,7 +29,7 @@ use std::{
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A counter that refuses 0.
-pub(super) struct Tally;
+pub struct Tally;
 
 impl Entity for Tally {
     const TYPE: &'static str = "tally";
@@ -68,7 +69,7 @@ async fn start_with(network: &Network, storages: &[Arc<MemoryStorage>], clocks: 
 }
 
 /// Starts a node that has the catalog and [`Tally`], besides the types in `registry`.
-pub(super) async fn start_node(
+pub async fn start_node(
     network: &Network,
     config: Config,
     mut registry: Registry,

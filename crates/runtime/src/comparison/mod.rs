@@ -7,6 +7,7 @@
 //!
 //! Each replica judges only itself. No election waits for a comparison.
 
+mod replicas;
 pub mod requests;
 pub mod rounds;
 mod scans;
@@ -15,6 +16,7 @@ mod tests;
 mod turn;
 mod verdict;
 
+pub use replicas::{RefillError, Replicas};
 pub use scans::Scans;
 
 use crate::{

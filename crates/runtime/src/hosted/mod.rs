@@ -9,6 +9,7 @@
 //! A keeper outlives its session, so that the actor can finish its requests after the shard has gone to another node. It
 //! ends with its node.
 
+mod all_actors;
 mod code;
 mod hosting;
 mod keeper;
@@ -25,6 +26,7 @@ mod stop;
 mod supervisor;
 mod watched;
 
+pub use all_actors::AllActors;
 pub use code::{Hosted, Typed, encode};
 pub use hosting::Hosting;
 pub use lease::Lease;
