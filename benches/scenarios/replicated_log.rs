@@ -20,7 +20,7 @@ use quorate_runtime::replication::{
     parse_raft,
 };
 use quorate_storage as storage;
-use quorate_storage::{SledStorage, Storage};
+use quorate_storage::{DiskStorage, Storage};
 use std::{
     collections::HashMap,
     fs::File,
@@ -157,7 +157,7 @@ async fn open_node(network: &Network, node: u64, dir: &std::path::Path) -> Arc<D
     transport.set_peers(NodeId(node), peers.map(peer).collect());
     let client = PeerClient { transport, cluster: ClusterId(1) };
     assert!(dispatch.peers.set(client.clone()).is_ok());
-    let storage: Arc<dyn Storage> = Arc::new(SledStorage::open(dir, &storage::Options::default()).expect("a journal"));
+    let storage: Arc<dyn Storage> = Arc::new(DiskStorage::open(dir, &storage::Options::default()).expect("a journal"));
     for group in (0..GROUPS).map(GroupId) {
         let machine = Arc::new(Nothing::default());
         let options = Options::default();

@@ -4,7 +4,7 @@ use crate::{
     chaos::{node_script, report, run_plan, verdict},
     harness::{PATIENCE, shared_turn, wait_until},
 };
-use quorate_storage::{Options, SledStorage, Storage, Write};
+use quorate_storage::{DiskStorage, Options, Storage, Write};
 use serde_json::Value;
 use std::{fs, path::Path, sync::Arc};
 
@@ -59,7 +59,7 @@ async fn run_with_lost_rows(audit_interval: &str) -> Value {
 }
 
 async fn delete_an_order(data_dir: &Path) {
-    let store: Arc<dyn Storage> = Arc::new(SledStorage::open(data_dir, &Options::default()).expect("it opens"));
+    let store: Arc<dyn Storage> = Arc::new(DiskStorage::open(data_dir, &Options::default()).expect("it opens"));
     let first_order = |shard: u16| {
         // The shard, its first generation, the rows of entities, and their type.
         let start = [&shard.to_be_bytes()[..], &[0; 4], b"e\x05order"].concat();

@@ -2,7 +2,7 @@
 
 use crate::harness::{Cluster, Node, PATIENCE, assert_one_line, run, shared_turn, wait_until};
 use bytes::Bytes;
-use quorate_storage::{Options, SledStorage, Storage, Write};
+use quorate_storage::{DiskStorage, Options, Storage, Write};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -89,7 +89,7 @@ async fn filled(engine: &str) -> Cluster {
         let is_stored = || async {
             let copy = tempfile::tempdir().expect("a directory");
             crate::harness::copy(&node.data_dir(), copy.path());
-            let store = SledStorage::open(copy.path(), &Options::default());
+            let store = DiskStorage::open(copy.path(), &Options::default());
             store.is_ok_and(|store| rows(&store, b"h", usize::MAX).len() >= DOCUMENTS)
         };
         wait_until("a checkpoint has the documents", PATIENCE, is_stored).await;
@@ -99,7 +99,7 @@ async fn filled(engine: &str) -> Cluster {
 
 /// Changes up to `count` rows of a kind in the store of a stopped node.
 async fn damage(node: &Node, kind: &[u8], count: usize, change: Change) {
-    let store: Arc<dyn Storage> = Arc::new(SledStorage::open(&node.data_dir(), &Options::default()).expect("it opens"));
+    let store: Arc<dyn Storage> = Arc::new(DiskStorage::open(&node.data_dir(), &Options::default()).expect("it opens"));
     let changes: Vec<_> = rows(&*store, kind, count).into_iter().map(|(key, row)| (key, change(&row))).collect();
     assert!(!changes.is_empty(), "{} has rows in its first generation", node.name);
     store.write(Write::State(changes)).await.expect("it is written");

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use quorate_entity::GroupId;
-use quorate_storage::{EntryRecord, Options, SledStorage, StateRead, Storage, Write};
+use quorate_storage::{DiskStorage, EntryRecord, Options, StateRead, Storage, Write};
 use std::{
     collections::BTreeMap,
     fs,
@@ -82,11 +82,11 @@ fn measure_state(size: u64) -> io::Result<()> {
     Ok(())
 }
 
-fn open(dir: &Path) -> SledStorage {
-    SledStorage::open(dir, &Options::default()).expect("it was closed in order")
+fn open(dir: &Path) -> DiskStorage {
+    DiskStorage::open(dir, &Options::default()).expect("it was closed in order")
 }
 
-fn write(store: &SledStorage, write: Write) {
+fn write(store: &DiskStorage, write: Write) {
     let (done, written) = mpsc::channel();
     store.submit(write, Box::new(move |result| drop(done.send(result))));
     written.recv().expect("an answer").expect("written");
@@ -102,7 +102,7 @@ struct Load {
 
 impl Load {
     /// Writes one checkpoint of every shard.
-    fn write_checkpoints(&mut self, store: &SledStorage) {
+    fn write_checkpoints(&mut self, store: &DiskStorage) {
         for shard in 0..SHARDS {
             let (mut changes, mut bytes) = (Vec::new(), 0);
             while bytes < CHECKPOINT_BYTES {
@@ -120,7 +120,7 @@ impl Load {
         }
     }
 
-    fn read(&mut self, store: &SledStorage) {
+    fn read(&mut self, store: &DiskStorage) {
         let shard = (self.random() % u64::from(SHARDS)) as u16;
         let order = self.random() % self.orders[usize::from(shard)];
         assert!(store.get(&key(shard, order, 0)).expect("intact").is_some());

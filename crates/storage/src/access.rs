@@ -46,7 +46,7 @@ pub(super) fn restrict_data_dir(dir: &Path) {
 #[cfg(test)]
 mod tests {
     use crate::{
-        Options, SledStorage, Write,
+        DiskStorage, Options, Write,
         conformance::{append, write},
     };
     use quorate_entity::GroupId;
@@ -73,7 +73,7 @@ mod tests {
         let data = dir.path().join("data");
         let options = Options { segment_bytes: bytesize::ByteSize::kib(4), ..Options::default() };
         let write_some = |from: u64| {
-            let store = SledStorage::open(&data, &options).unwrap();
+            let store = DiskStorage::open(&data, &options).unwrap();
             (from..from + 100).for_each(|index| write(&store, append(GroupId(1), index..index + 1, 1)).unwrap());
             write(&store, Write::State(vec![(vec![1; 9], None)])).unwrap();
             let mut found = Vec::new();

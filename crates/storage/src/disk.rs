@@ -41,7 +41,7 @@ const REWRITES_MAX: usize = 4096;
 /// A journal and a state store in one directory.
 ///
 /// Dropping it completes all queued writes, calls every `done`, and releases the directory.
-pub struct SledStorage {
+pub struct DiskStorage {
     // Dropped in this order: the state store's writer still writes to the journal, and the lock is released last.
     state_pipeline: Pipeline<Nothing>,
     journal_pipeline: Pipeline<Index>,
@@ -62,7 +62,7 @@ pub struct SledStorage {
     _lock: DirLock,
 }
 
-impl SledStorage {
+impl DiskStorage {
     /// Opens the store in `dir`, or creates it if there is none. Checks everything that the store has acknowledged.
     ///
     /// # Errors
@@ -72,7 +72,7 @@ impl SledStorage {
         Self::open_with_faults(dir, options, Faults::none())
     }
 
-    /// Like [`SledStorage::open`]. `faults` can hold back the syncs or make them fail.
+    /// Like [`DiskStorage::open`]. `faults` can hold back the syncs or make them fail.
     pub fn open_with_faults(dir: &Path, options: &Options, faults: Faults) -> Result<Self, Error> {
         let recovered = recover::open(dir, options, faults.clone())?;
         let Recovered { journal, index, table, state, space, lock, poison, format } = recovered;
@@ -177,13 +177,13 @@ impl SledStorage {
     }
 }
 
-impl Drop for SledStorage {
+impl Drop for DiskStorage {
     fn drop(&mut self) {
         self.faults.release();
     }
 }
 
-impl Storage for SledStorage {
+impl Storage for DiskStorage {
     fn submit(&self, write: Write, done: Done) {
         if let Err(error) = self.raise_format(FORMAT_WRITTEN_MIN) {
             return done(Err(error));
@@ -264,7 +264,7 @@ impl Storage for SledStorage {
     }
 }
 
-impl StateRead for SledStorage {
+impl StateRead for DiskStorage {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         self.state.get(key)
     }

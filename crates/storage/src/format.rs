@@ -91,11 +91,11 @@ fn marks(dir: &Path) -> io::Result<Vec<u16>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Options, PurgeStep, SledStorage, StateRead as _, Storage as _, Write, conformance, set_aside};
+    use crate::{DiskStorage, Options, PurgeStep, StateRead as _, Storage as _, Write, conformance, set_aside};
     use quorate_entity::GroupId;
 
-    fn open(dir: &Path) -> Result<SledStorage, Error> {
-        SledStorage::open(dir, &Options::default())
+    fn open(dir: &Path) -> Result<DiskStorage, Error> {
+        DiskStorage::open(dir, &Options::default())
     }
 
     fn names(dir: &Path) -> Vec<String> {
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn older_directory_is_marked_before_any_kind_of_write_and_not_by_reads() {
-        let writes: [fn(&SledStorage); 4] = [
+        let writes: [fn(&DiskStorage); 4] = [
             |store| conformance::write(store, conformance::append(GroupId(1), 1..2, 1)).unwrap(),
             |store| conformance::write(store, Write::State(vec![(b"key".to_vec(), None)])).unwrap(),
             |store| store.submit_state(Box::new(vec![(b"key".to_vec(), None)]), Box::new(drop)),

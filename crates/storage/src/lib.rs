@@ -72,7 +72,7 @@ mod tests;
 pub use access::create_data_dir;
 pub use admission::{ENTRY_BYTES_MAX, MARK_BYTES_MAX, STATE_KEY_BYTES_MAX, STATE_VALUE_BYTES_MAX, WRITE_BYTES_MAX};
 pub use copy::copy_store;
-pub use disk::SledStorage;
+pub use disk::DiskStorage;
 pub use faults::Faults;
 pub use format::{FORMAT, FORMAT_MIN};
 pub use journal::record::RECORD_BYTES_MAX;

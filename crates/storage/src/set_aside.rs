@@ -48,13 +48,13 @@ pub(super) fn delete_dir(dir: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Options, SledStorage, Storage, Write};
+    use crate::{DiskStorage, Options, Storage, Write};
     use quorate_entity::GroupId;
 
     #[tokio::test]
     async fn a_store_that_is_set_aside_leaves_an_empty_one_and_what_is_not_its_own() {
         let dir = tempfile::tempdir().expect("a directory");
-        let open = || SledStorage::open(dir.path(), &Options::default());
+        let open = || DiskStorage::open(dir.path(), &Options::default());
         fs::write(dir.path().join("notes"), "kept").expect("written");
         for round in 0..2 {
             let store = open().expect("a store");
@@ -65,7 +65,7 @@ mod tests {
             drop(store);
             set_aside(dir.path()).expect("set aside");
         }
-        let aside = SledStorage::open(&dir.path().join(SET_ASIDE_DIR), &Options::default()).expect("still a store");
+        let aside = DiskStorage::open(&dir.path().join(SET_ASIDE_DIR), &Options::default()).expect("still a store");
         assert_eq!(aside.group(GroupId(1)).vote.as_deref(), Some(&b"a vote"[..]));
         assert_eq!(fs::read_to_string(dir.path().join("notes")).expect("there"), "kept");
     }

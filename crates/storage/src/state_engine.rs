@@ -78,13 +78,13 @@ pub(super) fn is_sled(dir: &Path) -> io::Result<bool> {
 mod tests {
     use super::*;
     use crate::{
-        Error, Options, SledStorage, StateRead as _, Storage as _, Write, conformance::write, copy_store,
+        DiskStorage, Error, Options, StateRead as _, Storage as _, Write, conformance::write, copy_store,
         recover::LOCK_FILE, set_aside,
     };
     use StateEngine::{Runs, Sled};
 
-    fn open(dir: &Path, state_engine: StateEngine) -> Result<SledStorage, Error> {
-        SledStorage::open(dir, &Options { state_engine, ..Options::default() })
+    fn open(dir: &Path, state_engine: StateEngine) -> Result<DiskStorage, Error> {
+        DiskStorage::open(dir, &Options { state_engine, ..Options::default() })
     }
 
     fn create(dir: &Path, engine: StateEngine) {

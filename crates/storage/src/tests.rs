@@ -14,12 +14,12 @@ use std::{path::Path, sync::Arc};
 
 const ENGINES: [StateEngine; 2] = [StateEngine::Runs, StateEngine::Sled];
 
-fn open(dir: &Path) -> Result<SledStorage, Error> {
-    SledStorage::open(dir, &Options::default())
+fn open(dir: &Path) -> Result<DiskStorage, Error> {
+    DiskStorage::open(dir, &Options::default())
 }
 
-fn open_with(dir: &Path, state_engine: StateEngine) -> Result<SledStorage, Error> {
-    SledStorage::open(dir, &Options { state_engine, ..Options::default() })
+fn open_with(dir: &Path, state_engine: StateEngine) -> Result<DiskStorage, Error> {
+    DiskStorage::open(dir, &Options { state_engine, ..Options::default() })
 }
 
 fn conforms(state_engine: StateEngine) {
@@ -28,7 +28,7 @@ fn conforms(state_engine: StateEngine) {
     run_all(&|options, faults| {
         number.set(number.get() + 1);
         let dir = root.path().join(number.get().to_string());
-        let store = SledStorage::open_with_faults(&dir, &Options { state_engine, ..options.clone() }, faults).unwrap();
+        let store = DiskStorage::open_with_faults(&dir, &Options { state_engine, ..options.clone() }, faults).unwrap();
         assert_eq!(store.state_engine(), state_engine);
         Arc::new(store)
     });
@@ -51,7 +51,7 @@ fn a_failed_state_write_poisons_the_store_and_is_whole_or_absent_after_reopening
     for (state_engine, fail) in ENGINES.into_iter().flat_map(|engine| failures.map(|fail| (engine, fail))) {
         let (dir, faults) = (tempfile::tempdir().unwrap(), Faults::armed());
         let options = Options { state_engine, ..Options::default() };
-        let store = SledStorage::open_with_faults(dir.path(), &options, faults.clone()).unwrap();
+        let store = DiskStorage::open_with_faults(dir.path(), &options, faults.clone()).unwrap();
         write(&store, put("old")).unwrap();
         // The journal notes that write first, so it does not meet the fault.
         write(&store, append(GroupId(1), 1..2, 1)).unwrap();
@@ -100,7 +100,7 @@ fn hold_a_state_write(state_engine: StateEngine) {
     let dir = tempfile::tempdir().unwrap();
     let faults = Faults::armed();
     let options = Options { state_engine, ..Options::default() };
-    let store = SledStorage::open_with_faults(dir.path(), &options, faults.clone()).unwrap();
+    let store = DiskStorage::open_with_faults(dir.path(), &options, faults.clone()).unwrap();
     faults.hold_state();
     let held = submit(&store, Write::State(vec![(b"k".to_vec(), Some(Bytes::from_static(b"v")))]));
     wait_until("the state write is at its sync", || faults.is_holding());

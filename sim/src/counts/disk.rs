@@ -4,7 +4,7 @@ use crate::world_clock;
 use bytes::Bytes;
 use quorate_entity::GroupId;
 use quorate_storage::{
-    DiskSpace, Done, EntryRecord, Error, GroupState, Options, SledStorage, StateChanges, StateRead, Storage, Write,
+    DiskSpace, DiskStorage, Done, EntryRecord, Error, GroupState, Options, StateChanges, StateRead, Storage, Write,
 };
 use std::{fs, ops::Range, path::Path, sync::Arc, time::Duration};
 use tokio::{
@@ -19,7 +19,7 @@ const BURST_ENDS_AFTER: Duration = Duration::from_secs(600);
 const QUIET_LOOKS: u32 = 10;
 
 struct Store {
-    real: SledStorage,
+    real: DiskStorage,
     written: mpsc::UnboundedSender<(Instant, Done)>,
 }
 
@@ -82,7 +82,7 @@ impl Store {
     /// The receiver gets each write that has ended, with its time.
     fn open(dir: &Path) -> (Arc<Self>, mpsc::UnboundedReceiver<(Instant, Done)>) {
         let (written, waiting) = mpsc::unbounded_channel();
-        let real = SledStorage::open(dir, &Options::default()).expect("the store opens");
+        let real = DiskStorage::open(dir, &Options::default()).expect("the store opens");
         (Arc::new(Self { real, written }), waiting)
     }
 

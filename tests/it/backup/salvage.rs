@@ -11,7 +11,7 @@ use quorate::{
     },
 };
 use quorate_entity::{GroupId, ShardId};
-use quorate_storage::{Error, Options, SledStorage, Storage, Write};
+use quorate_storage::{DiskStorage, Error, Options, Storage, Write};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -55,7 +55,7 @@ async fn salvage_after_transfer(lagging: Option<&str>, new_shards: u16) -> (Vec<
 
     let began = Instant::now();
     let storage: Box<dyn Storage> = loop {
-        match SledStorage::open(&data, &Options::default()) {
+        match DiskStorage::open(&data, &Options::default()) {
             Err(Error::InUse { .. }) if began.elapsed() < PATIENCE => {
                 tokio::time::sleep(Duration::from_millis(10)).await
             }

@@ -96,12 +96,12 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use quorate_entity::GroupId;
-    use quorate_storage::{EntryRecord, Options, SledStorage, Storage, Write};
+    use quorate_storage::{DiskStorage, EntryRecord, Options, Storage, Write};
     use std::sync::mpsc;
 
     const GROUP: GroupId = GroupId(1);
 
-    fn write(storage: &SledStorage, index: u64) {
+    fn write(storage: &DiskStorage, index: u64) {
         let (done, is_done) = mpsc::channel();
         let entries = vec![EntryRecord { index, term: 1, payload: Bytes::from(vec![index as u8; 200]) }];
         let append = Write::Append { group: GROUP, entries };
@@ -111,7 +111,7 @@ mod tests {
 
     fn written() -> tempfile::TempDir {
         let dir = tempfile::tempdir().expect("a directory");
-        let storage = SledStorage::open(dir.path(), &Options::default()).expect("opened");
+        let storage = DiskStorage::open(dir.path(), &Options::default()).expect("opened");
         (1..=9).for_each(|index| write(&storage, index));
         dir
     }
@@ -120,7 +120,7 @@ mod tests {
     fn a_torn_write_costs_nothing_that_was_acknowledged() {
         let dir = written();
         tear(dir.path()).expect("torn");
-        let storage = SledStorage::open(dir.path(), &Options::default()).expect("it opens all the same");
+        let storage = DiskStorage::open(dir.path(), &Options::default()).expect("it opens all the same");
         assert_eq!(storage.group(GROUP).entries, 1..10);
         write(&storage, 10);
     }
@@ -129,7 +129,7 @@ mod tests {
     fn a_flipped_byte_is_named_at_the_next_start() {
         let dir = written();
         flip(dir.path()).expect("flipped");
-        let refused = SledStorage::open(dir.path(), &Options::default()).err().expect("damaged").to_string();
+        let refused = DiskStorage::open(dir.path(), &Options::default()).err().expect("damaged").to_string();
         assert!(refused.contains("corrupt"), "{refused}");
     }
 }

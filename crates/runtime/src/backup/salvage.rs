@@ -31,7 +31,7 @@ use bytes::Bytes;
 use bytesize::ByteSize;
 use quorate_entity::{EntityKey, GroupId, ShardId};
 use quorate_storage as storage;
-use quorate_storage::{SledStorage, Storage};
+use quorate_storage::{DiskStorage, Storage};
 use std::{collections::BTreeMap, io, path::Path, sync::Arc};
 use tempfile::TempDir;
 
@@ -112,7 +112,7 @@ impl Salvage {
         let dir = copy.path().join("data");
         storage::copy_store(data_dir, &dir)?;
         let options = storage::Options { reserve_bytes: ByteSize(0), ..storage::Options::default() };
-        let storage: Arc<dyn Storage> = Arc::new(SledStorage::open(&dir, &options)?);
+        let storage: Arc<dyn Storage> = Arc::new(DiskStorage::open(&dir, &options)?);
         Ok(Self { _copy: Some(copy), ..Self::of(&storage, registry)? })
     }
 

@@ -20,7 +20,7 @@ use quorate_entity::{ClusterId, GroupId, NodeId};
 use quorate_net::transport::{Class, Counterpart, Handler, memory::Network};
 use quorate_storage as storage;
 use quorate_storage::{
-    DiskSpace, Done, EntryRecord, Error, GroupState, MemoryStorage, SledStorage, StateRead, Storage, Write,
+    DiskSpace, DiskStorage, Done, EntryRecord, Error, GroupState, MemoryStorage, StateRead, Storage, Write,
 };
 use std::{
     ops::Range,
@@ -169,7 +169,7 @@ struct OnSled;
 impl StoreBuilder<Types, LogStore, StateMachine, tempfile::TempDir> for OnSled {
     async fn build(&self) -> Result<(tempfile::TempDir, LogStore, StateMachine), StorageError<Types>> {
         let dir = tempfile::tempdir().unwrap();
-        let storage = SledStorage::open(dir.path(), &storage::Options::default()).unwrap();
+        let storage = DiskStorage::open(dir.path(), &storage::Options::default()).unwrap();
         let (log, machine) = parts(Arc::new(storage));
         Ok((dir, log, machine))
     }
@@ -204,7 +204,7 @@ async fn journal_gets_compressed_entries_and_raft_reads_them_and_plain_ones_whol
     use crate::replication::types::{Command, Entry, from_record, log_id};
     use openraft::{EntryPayload, RaftLogReader, entry::RaftEntry, storage::RaftLogStorageExt};
     let dir = tempfile::tempdir().unwrap();
-    let storage = Arc::new(SledStorage::open(dir.path(), &storage::Options::default()).unwrap());
+    let storage = Arc::new(DiskStorage::open(dir.path(), &storage::Options::default()).unwrap());
     let command = Command(vec![crate::replication::COMMAND_TAG; 5000].into());
     let entries =
         [0, 1].map(|index| Entry::new(log_id(Position { term: 1, index }), EntryPayload::Normal(command.clone())));

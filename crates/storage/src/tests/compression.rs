@@ -12,7 +12,7 @@ fn pairs(round: u8) -> impl Iterator<Item = (Vec<u8>, Bytes)> {
 }
 
 /// Writes as many runs as one merge takes. Returns the file of the merged run.
-fn write_and_merge(store: &SledStorage, dir: &Path) -> PathBuf {
+fn write_and_merge(store: &DiskStorage, dir: &Path) -> PathBuf {
     for round in 0..WRITES {
         write(store, Write::State(pairs(round).map(|(key, value)| (key, Some(value))).collect())).unwrap();
     }

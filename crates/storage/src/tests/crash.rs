@@ -39,7 +39,7 @@ fn the_child_writes_until_it_is_killed() {
     let state_engine = if env::var_os(ON_SLED).is_some() { StateEngine::Sled } else { StateEngine::Runs };
     // Segments of a few records, so that the child often ends between two of them.
     let options = Options { state_engine, segment_bytes: bytesize::ByteSize::kib(32), ..Options::default() };
-    let store = Arc::new(SledStorage::open(Path::new(&dir), &options).unwrap());
+    let store = Arc::new(DiskStorage::open(Path::new(&dir), &options).unwrap());
     let (tx, rx) = mpsc::channel();
     let is_purging = env::var_os(PURGES).is_some();
     let groups = if is_purging { 1 } else { GROUPS };
@@ -182,7 +182,7 @@ fn losses(dir: &Path, engine: StateEngine, acked: &Acked) -> Vec<String> {
     }
 }
 
-fn check(store: &SledStorage, group: GroupId, acked: u64) -> Result<(), String> {
+fn check(store: &DiskStorage, group: GroupId, acked: u64) -> Result<(), String> {
     if group == churn::GROUP {
         return churn::check(store, acked);
     }

@@ -12,7 +12,7 @@ use std::{
 const GROUPS: [GroupId; 2] = [GroupId(1), GroupId(2)];
 
 /// A store with acknowledged entries in several records.
-fn filled(dir: &Path) -> SledStorage {
+fn filled(dir: &Path) -> DiskStorage {
     let store = open(dir).unwrap();
     for round in 0..12 {
         for group in GROUPS {
@@ -26,7 +26,7 @@ fn filled(dir: &Path) -> SledStorage {
 }
 
 /// Checks that all entries are present and correct. Returns the first error.
-fn check(store: &SledStorage) -> Result<(), Error> {
+fn check(store: &DiskStorage) -> Result<(), Error> {
     for group in GROUPS {
         let entries = store.entries(group, 0..u64::MAX)?;
         let expected: Vec<_> = (1..37).map(|index| entry(index, (index - 1) / 3 + 1)).collect();
@@ -72,7 +72,7 @@ impl Found {
     }
 }
 
-fn records(store: &SledStorage) -> Vec<Found> {
+fn records(store: &DiskStorage) -> Vec<Found> {
     let all = store.table().all().into_iter();
     let found = all.map(|(seq, file, offset, length)| {
         let mut bytes = vec![0; length];
@@ -197,7 +197,7 @@ const NEWEST: u64 = 26;
 fn missing_segments_are_noticed_and_forgotten_ones_do_no_harm() {
     let dir = tempfile::tempdir().unwrap();
     let options = Options { segment_bytes: bytesize::ByteSize::kib(4), ..Options::default() };
-    let open = |dir: &Path| SledStorage::open(dir, &options);
+    let open = |dir: &Path| DiskStorage::open(dir, &options);
     let original = dir.path().join("original");
     let store = open(&original).unwrap();
     (0..60).for_each(|n| write(&store, append(GROUPS[0], n * 3 + 1..n * 3 + 4, 1)).unwrap());
@@ -344,7 +344,7 @@ fn a_zeroed_segment_is_noticed_also_with_a_head_file_of_an_older_copy() {
     let dir = tempfile::tempdir().unwrap();
     let options = Options { segment_bytes: bytesize::ByteSize::kib(4), ..Options::default() };
     let write_entries = |indexes: std::ops::Range<u64>| {
-        let store = SledStorage::open(dir.path(), &options).unwrap();
+        let store = DiskStorage::open(dir.path(), &options).unwrap();
         indexes.for_each(|index| write(&store, append(GROUPS[0], index..index + 1, 1)).unwrap());
         store.table().all().last().unwrap().0
     };
@@ -356,7 +356,7 @@ fn a_zeroed_segment_is_noticed_also_with_a_head_file_of_an_older_copy() {
     let last = segments.filter(|path| path.extension().is_some_and(|e| e == "segment")).max().unwrap();
     let length = fs::metadata(&last).unwrap().len();
     fs::write(&last, vec![0; length as usize]).unwrap();
-    let refused = || SledStorage::open(dir.path(), &options).err().expect("not noticed").to_string();
+    let refused = || DiskStorage::open(dir.path(), &options).err().expect("not noticed").to_string();
     assert!(refused().starts_with("journal segment "), "{}, newest {newest}", refused());
     fs::write(&head, older).unwrap();
     assert!(refused().starts_with("the head file is corrupt: it is older than journal segment"), "{}", refused());

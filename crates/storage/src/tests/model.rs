@@ -9,7 +9,7 @@ const WRITES: u32 = 400;
 const KEYS: u8 = 12;
 
 struct Pair {
-    real: SledStorage,
+    real: DiskStorage,
     model: MemoryStorage,
 }
 
@@ -40,7 +40,7 @@ fn random_writes_and_reopens_agree_with_the_model() {
         // Small segments, so that most larger writes begin a new one.
         let segment_bytes = bytesize::ByteSize::kib(16 << (seed % 4));
         let options = Options { state_engine, segment_bytes, ..Options::default() };
-        let open = |dir: &Path| SledStorage::open(dir, &options);
+        let open = |dir: &Path| DiskStorage::open(dir, &options);
         let mut pair = Pair { real: open(dir.path()).unwrap(), model: MemoryStorage::new() };
         for step in 0..WRITES {
             let trace = format!("seed {seed}, step {step}");

@@ -51,7 +51,7 @@ fn run(seed: u64) {
     assert!(!sled.is_empty() && runs == sled, "seed {seed}, at the end");
 }
 
-fn write_both(stores: &Both<SledStorage>, changes: Vec<StateChange>) {
+fn write_both(stores: &Both<DiskStorage>, changes: Vec<StateChange>) {
     let answers = stores.each_ref().map(|store| submit(store, Write::State(changes.clone())));
     answers.into_iter().for_each(|answer| answer.recv().unwrap().unwrap());
 }

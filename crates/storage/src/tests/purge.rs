@@ -12,13 +12,13 @@ fn options(state_engine: StateEngine) -> Options {
     Options { state_engine, segment_bytes: ByteSize::kib(4), ..Options::default() }
 }
 
-fn begin(store: &SledStorage, step: PurgeStep) -> mpsc::Receiver<Result<(), Error>> {
+fn begin(store: &DiskStorage, step: PurgeStep) -> mpsc::Receiver<Result<(), Error>> {
     let (tx, rx) = mpsc::channel();
     store.purge(step, Box::new(move |result| drop(tx.send(result))));
     rx
 }
 
-fn take(store: &SledStorage, step: PurgeStep) -> Result<(), Error> {
+fn take(store: &DiskStorage, step: PurgeStep) -> Result<(), Error> {
     begin(store, step).recv_timeout(Duration::from_secs(60)).expect("a step was never answered")
 }
 
@@ -37,25 +37,25 @@ fn files_with(dir: &Path, mark: &[u8]) -> Vec<PathBuf> {
     paths.flat_map(search).collect()
 }
 
-fn append_marked(store: &SledStorage, range: std::ops::Range<u64>) {
+fn append_marked(store: &DiskStorage, range: std::ops::Range<u64>) {
     for index in range {
         let entries = vec![EntryRecord { index, term: 1, payload: MARK.repeat(60).into() }];
         write(store, Write::Append { group: GROUP, entries }).unwrap();
     }
 }
 
-fn drop_entries(store: &SledStorage, upto: u64) {
+fn drop_entries(store: &DiskStorage, upto: u64) {
     write(store, Write::Purge { group: GROUP, upto, mark: "mark".into() }).unwrap();
 }
 
-fn put(store: &SledStorage, key: &[u8], value: Option<&[u8]>) {
+fn put(store: &DiskStorage, key: &[u8], value: Option<&[u8]>) {
     write(store, Write::State(vec![(key.to_vec(), value.map(Bytes::copy_from_slice))])).unwrap();
 }
 
 #[test]
 fn purged_entries_leave_segments_and_spares_while_appends_go_on() {
     let dir = tempfile::tempdir().unwrap();
-    let store = SledStorage::open(dir.path(), &options(StateEngine::Runs)).unwrap();
+    let store = DiskStorage::open(dir.path(), &options(StateEngine::Runs)).unwrap();
     append_marked(&store, 1..20);
     drop_entries(&store, 10);
     append_marked(&store, 20..24);
@@ -84,7 +84,7 @@ fn store_opens_after_each_step_of_a_purge() {
         [PurgeStep::CloseSegment, PurgeStep::ExpireSegments, PurgeStep::DeleteSegments, PurgeStep::RewriteState];
     for engine in ENGINES {
         let dir = tempfile::tempdir().unwrap();
-        let reopen = || SledStorage::open(dir.path(), &options(engine)).unwrap();
+        let reopen = || DiskStorage::open(dir.path(), &options(engine)).unwrap();
         for (taken, index) in (1..=steps.len()).zip(1..) {
             let store = reopen();
             append_marked(&store, index..index + 1);
@@ -102,7 +102,7 @@ fn store_opens_after_each_step_of_a_purge() {
 fn deleted_keys_and_overwritten_values_leave_the_state_and_the_store_that_was_set_aside() {
     for engine in ENGINES {
         let dir = tempfile::tempdir().unwrap();
-        let reopen = || SledStorage::open(dir.path(), &options(engine)).unwrap();
+        let reopen = || DiskStorage::open(dir.path(), &options(engine)).unwrap();
         put(&reopen(), b"old", Some(MARK));
         set_aside(dir.path()).unwrap();
         let store = reopen();
@@ -177,7 +177,7 @@ fn rewrite_keeps_the_writes_and_pins_of_its_time_and_can_be_interrupted() {
 #[test]
 fn pairs_below_a_key_leave_the_files_and_those_of_other_groups_stay() {
     let key = |group: u16, number: u16| [group.to_be_bytes(), number.to_be_bytes()].concat();
-    let keys = |store: &SledStorage| Vec::from_iter(store.scan(b"", b"z", 9).unwrap().into_iter().map(|(key, _)| key));
+    let keys = |store: &DiskStorage| Vec::from_iter(store.scan(b"", b"z", 9).unwrap().into_iter().map(|(key, _)| key));
     let dir = tempfile::tempdir().unwrap();
     let store = open_with(dir.path(), StateEngine::Runs).unwrap();
     // They fill several blocks, and the last one of those also has a pair that stays.
@@ -233,7 +233,7 @@ fn forgotten_log_keeps_its_vote_and_begins_anywhere() {
 fn purge_is_refused_on_a_full_disk_and_works_afterwards() {
     let (dir, faults) = (tempfile::tempdir().unwrap(), Faults::armed());
     let options = Options { reserve_bytes: ByteSize::kib(64), ..options(StateEngine::Runs) };
-    let store = SledStorage::open_with_faults(dir.path(), &options, faults.clone()).unwrap();
+    let store = DiskStorage::open_with_faults(dir.path(), &options, faults.clone()).unwrap();
     for free in [Some(0), None] {
         faults.limit_free_space(free);
         store.space().check().unwrap();
@@ -250,7 +250,7 @@ fn purge_is_refused_on_a_full_disk_and_works_afterwards() {
 fn replica_can_be_deleted_on_a_full_disk() {
     let dir = tempfile::tempdir().unwrap();
     let faults = Faults::armed();
-    let store = SledStorage::open_with_faults(dir.path(), &options(StateEngine::Runs), faults.clone()).unwrap();
+    let store = DiskStorage::open_with_faults(dir.path(), &options(StateEngine::Runs), faults.clone()).unwrap();
     write(&store, append(GROUP, 1..9, 1)).unwrap();
     put(&store, &[0, 1, 0], Some(MARK));
     faults.limit_free_space(Some(0));

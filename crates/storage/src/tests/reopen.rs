@@ -46,7 +46,7 @@ fn the_journal_stays_bounded_over_many_lives() {
     let options = Options { segment_bytes: bytesize::ByteSize::kib(8), ..Options::default() };
     let (mut next, mut kept) = (1, 1);
     for life in 1..=12u64 {
-        let store = SledStorage::open(dir.path(), &options).unwrap();
+        let store = DiskStorage::open(dir.path(), &options).unwrap();
         if life > 1 {
             assert_eq!(store.group(A).entries, next - 5..next);
             assert_eq!(store.group(A).vote, Some(Bytes::from(format!("vote {}", life - 1))));
@@ -67,7 +67,7 @@ fn the_journal_stays_bounded_over_many_lives() {
             write(&store, Write::Purge { group: B, upto: kept - 1, mark: Bytes::from_static(b"b") }).unwrap();
         }
     }
-    let store = SledStorage::open(dir.path(), &options).unwrap();
+    let store = DiskStorage::open(dir.path(), &options).unwrap();
     assert_eq!(store.group(A).purged, Some((next - 6, Bytes::from_static(b"m"))));
     let found: Vec<u64> = store.entries(A, 0..u64::MAX).unwrap().iter().map(|e| e.index).collect();
     assert_eq!(found, (next - 5..next).collect::<Vec<_>>());
@@ -97,12 +97,12 @@ fn a_large_checkpoint_is_written_in_one_batch() {
     let dir = tempfile::tempdir().unwrap();
     let options = Options { cache_bytes_max: bytesize::ByteSize::mib(8), ..Options::default() };
     let changes = |fill: u8| (0..600).map(|n| state(&format!("key {n:04}"), 90_000, fill)).collect();
-    let store = SledStorage::open(dir.path(), &options).unwrap();
+    let store = DiskStorage::open(dir.path(), &options).unwrap();
     for fill in 1..4 {
         write(&store, Write::State(changes(fill))).unwrap();
     }
     drop(store);
-    let store = SledStorage::open(dir.path(), &options).unwrap();
+    let store = DiskStorage::open(dir.path(), &options).unwrap();
     let found = store.scan(b"", b"z", 1000).unwrap();
     assert_eq!(found.len(), 600);
     assert!(found.iter().all(|(_, value)| value.len() == 90_000 && value.iter().all(|byte| *byte == 3)));
@@ -115,7 +115,7 @@ fn entries_are_outdated_by_the_size_of_the_journal_and_by_their_age() {
     let open = |segments: u64, journal_kept_for| {
         let segment_bytes = bytesize::ByteSize::kib(8);
         let journal_kept = bytesize::ByteSize::kib(8 * segments);
-        SledStorage::open(dir.path(), &Options { segment_bytes, journal_kept, journal_kept_for, ..Options::default() })
+        DiskStorage::open(dir.path(), &Options { segment_bytes, journal_kept, journal_kept_for, ..Options::default() })
             .unwrap()
     };
     // Seven of these fit into one segment.

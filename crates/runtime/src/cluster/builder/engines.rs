@@ -13,7 +13,7 @@ use quorate_net::{
     transport::{self, tls::Tls},
 };
 use quorate_storage as storage;
-use quorate_storage::{MemoryStorage, SledStorage, Storage};
+use quorate_storage::{DiskStorage, MemoryStorage, Storage};
 use std::{
     net::{TcpListener, UdpSocket},
     sync::Arc,
@@ -111,7 +111,7 @@ pub(crate) fn in_memory_links(
 }
 
 fn open_sled(config: &Config, faults: storage::Faults) -> Result<Arc<dyn Storage>, StartError> {
-    match SledStorage::open_with_faults(&config.node.data_dir, &config.storage, faults) {
+    match DiskStorage::open_with_faults(&config.node.data_dir, &config.storage, faults) {
         Ok(storage) => Ok(Arc::new(storage)),
         Err(damage @ storage::Error::Corrupt { .. }) => Err(StartError::Failed(format!(
             "{damage}; data was lost: move {} away, and start this node on an empty directory with --replace",

@@ -20,7 +20,7 @@ use crate::{
 use futures::FutureExt;
 use openraft::{EntryPayload, Vote, entry::RaftEntry, raft::AppendEntriesRequest};
 use quorate_net::transport::memory::Network;
-use quorate_storage::{Faults, MemoryStorage, Options, SledStorage, StateEngine, Storage, Write};
+use quorate_storage::{DiskStorage, Faults, MemoryStorage, Options, StateEngine, Storage, Write};
 use std::{ops::Range, sync::Arc, time::Duration};
 
 const GROUP: GroupId = GroupId(3);
@@ -125,7 +125,7 @@ async fn second_transfer_does_not_touch_the_rows_of_an_installation() {
     let snapshot = Snapshot::new().await;
     for state_engine in [StateEngine::Runs, StateEngine::Sled] {
         let (dir, faults, options) = (tempfile::tempdir().unwrap(), Faults::armed(), Options::default());
-        let store = SledStorage::open_with_faults(dir.path(), &Options { state_engine, ..options }, faults.clone());
+        let store = DiskStorage::open_with_faults(dir.path(), &Options { state_engine, ..options }, faults.clone());
         let storage: Arc<dyn Storage> = Arc::new(store.unwrap());
         let replica = receiver(&storage).await;
         snapshot.send_all(&replica, FIRST).await;

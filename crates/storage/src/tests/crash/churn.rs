@@ -52,7 +52,7 @@ pub fn write_forever(store: &dyn Storage, acked: &mpsc::Sender<String>) {
     }
 }
 
-pub fn check(store: &SledStorage, acked: u64) -> Result<(), String> {
+pub fn check(store: &DiskStorage, acked: u64) -> Result<(), String> {
     let text = |error: Error| error.to_string();
     let written = stored_number(store, b"written").map_err(text)?;
     let kept = written.saturating_sub(WRITES_KEPT) + 1..=written;
