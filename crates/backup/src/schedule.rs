@@ -74,7 +74,7 @@ pub async fn run(cluster: Cluster, store: Store, options: Options) {
             schedule.pruned = None;
         }
         let is_failing = cluster.upkeep().status().backups.failure.is_some();
-        metrics::gauge!("quorate_backup_failing").set(f64::from(u8::from(is_failing)));
+        metrics::gauge!(quorate_telemetry::names::BACKUP_FAILING).set(f64::from(u8::from(is_failing)));
     }
 }
 

@@ -123,9 +123,9 @@ impl Retry {
     /// The mean pause before attempt number `attempt` (the second attempt is 2). A maximum below the minimum counts as
     /// the minimum.
     pub fn backoff(&self, attempt: u32) -> Duration {
-        let doublings = attempt.saturating_sub(2).min(20);
-        let wait_ms = self.backoff_min_ms.saturating_mul(1 << doublings);
-        Duration::from_millis(wait_ms.min(self.backoff_max_ms.max(self.backoff_min_ms)))
+        let first = Duration::from_millis(self.backoff_min_ms);
+        let max = Duration::from_millis(self.backoff_max_ms).max(first);
+        crate::__private::backoff(first, max, attempt.saturating_sub(2).min(20))
     }
 }
 

@@ -4,24 +4,7 @@
 //! cluster: EntityRef ─▶ routing ─▶ owner: decide ─▶ replication ─▶ replica, on each of its nodes: evolve
 //! ```
 //!
-//! | module | is |
-//! |---|---|
-//! | `request`, `clock`, `features`, `probe` | messages, time, the features that wait for an upgrade, and named points for the simulation |
-//! | `admission` | the limits on clients' requests in progress, which follow their delay |
-//! | `catalog` | the roster of nodes and the shard map |
-//! | [`replication`] | one Raft group per shard and one for the catalog; the only module that sees openraft |
-//! | [`replica`] | the work of every replica of a shard: applied state, snapshots, audit |
-//! | [`config`] | the options of a node |
-//! | `owner` | the path of a command at a shard's owner: entities, proposals, the outbox, timers, jobs |
-//! | `routing` | finds the owner of an entity, and sends requests there |
-//! | `caller` | takes the requests of apps and operators through admission, and decodes the replies |
-//! | `inspection`, `hosted`, `resharding`, `services`, `backup`, `feed`, `comparison` | parts with their own state and requests |
-//! | `shard` | puts a replica together from the owner and those parts |
-//! | `node` | the daemon: start and stop, roster, replicas, leadership, clocks, disk, health, audit |
-//! | [`cluster`] | what an app calls: builder, handle, entity references, lists, backup |
-//! | `stored` | the rows that the conversion of a backup of format 1 writes |
-//!
-//! Imports go up this list, never down.
+//! docs/internals/architecture.md has the layers of its modules.
 
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::disallowed_methods))]

@@ -1,8 +1,10 @@
 //! For Quorate's own crates. It is no API, and may change in any release.
 
+mod backoff;
 pub mod shared;
 
 pub use crate::{__invariant as invariant, list::RowBuffer};
+pub use backoff::backoff;
 
 /// Like `debug_assert!`, but also on in the simulation. That has no debug assertions, because they include the standard
 /// library's checks of unsafe code, which keep it from being inlined.

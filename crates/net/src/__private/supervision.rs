@@ -12,6 +12,7 @@
 #![expect(clippy::disallowed_methods, reason = "the supervised forms of spawn are built here")]
 
 use futures::FutureExt;
+use quorate_entity::__private::backoff;
 use quorate_telemetry::{names, panic_message};
 use std::{
     any::{Any, type_name},
@@ -70,7 +71,7 @@ impl Backoff {
     /// Begins the next pause, and returns its length.
     pub fn begin(&mut self) -> Duration {
         let recent = self.last.filter(|(at, pause)| at.elapsed().saturating_sub(*pause) < PANICS_FORGOTTEN);
-        let pause = recent.map_or(self.min, |(_, pause)| pause.saturating_mul(2).min(self.max));
+        let pause = recent.map_or(self.min, |(_, pause)| backoff(pause, self.max, 1));
         self.last = Some((Instant::now(), pause));
         pause
     }

@@ -1,6 +1,7 @@
 //! Selects the addresses to call when looking for a cluster, and the pauses between calls.
 
 use super::identity::ADDRESS_BYTES_MAX;
+use quorate_entity::__private::backoff;
 use std::{
     collections::{BTreeSet, VecDeque},
     sync::Arc,
@@ -56,7 +57,7 @@ impl Announcer {
             return self.period;
         }
         let wait = self.backoff;
-        self.backoff = (wait * 2).min(BACKOFF_MAX).min(self.period);
+        self.backoff = backoff(wait, BACKOFF_MAX.min(self.period), 1);
         wait
     }
 }

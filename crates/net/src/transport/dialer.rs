@@ -2,7 +2,7 @@
 
 use super::{links::Links, slot::Slot, wire::DialError};
 use futures::future::BoxFuture;
-use quorate_entity::NodeId;
+use quorate_entity::{__private::backoff, NodeId};
 use quorate_telemetry::Limited;
 use rand::RngExt;
 use std::{
@@ -43,12 +43,12 @@ pub(super) async fn run(links: Weak<Links>, me: NodeId, slot: Weak<Slot>) {
                 // A peer that closes each link right after it opens must not be dialled without a pause.
                 opened_at = None;
                 failures += 1;
-                Step::Wait(Some(backoff(min, max.min(RESET_PAUSE_MAX), failures - 1)))
+                Step::Wait(Some(pause_after(min, max.min(RESET_PAUSE_MAX), failures - 1)))
             } else {
                 if opened_at.take().is_some() {
                     failures = 0;
                 }
-                Step::Dial(links.dial(&wire, me, slot.peer.read().clone()), backoff(min, max, failures))
+                Step::Dial(links.dial(&wire, me, slot.peer.read().clone()), pause_after(min, max, failures))
             }
         };
         match step {
@@ -107,9 +107,8 @@ async fn wait(slot: &Weak<Slot>, pause: Option<Duration>) {
 }
 
 /// Doubles `min` per failure, up to `max`, and returns a random time in the upper half of the result.
-fn backoff(min: Duration, max: Duration, failures: u32) -> Duration {
-    let full = min.saturating_mul(1 << failures.min(16)).min(max);
-    full.mul_f64(rand::rng().random_range(0.5..=1.0))
+fn pause_after(min: Duration, max: Duration, failures: u32) -> Duration {
+    backoff(min, max, failures).mul_f64(rand::rng().random_range(0.5..=1.0))
 }
 
 #[cfg(test)]
@@ -122,7 +121,7 @@ mod tests {
         for failures in 0..40 {
             let full = Duration::from_millis(50 << failures.min(10)).min(max);
             for _ in 0..50 {
-                let pause = backoff(min, max, failures);
+                let pause = pause_after(min, max, failures);
                 assert!(pause >= full / 2 && pause <= full, "{failures}: {pause:?}");
             }
         }

@@ -175,7 +175,7 @@ async fn an_owner_that_another_one_has_followed_pins_nothing() {
     let part = Part::start().await;
     let nodes: Vec<Cluster> = (0..3).map(|node| part.cluster.on_node(node)).collect();
     let id = |cluster: &Cluster| cluster.status().node.expect("it has joined");
-    let group = |cluster: &Cluster| cluster.node().group(part.group).expect("a replica");
+    let group = |cluster: &Cluster| cluster.node().replicas.group(part.group).expect("a replica");
     let pinned = while_held(&part, async |held, owner| {
         let first = nodes.iter().find(|node| id(node) == owner).expect("a node");
         let other = nodes.iter().find(|node| id(node) != owner).expect("another node");

@@ -10,7 +10,7 @@
 use super::{Callers, Founding, Identity, LogEnd, Member, Start, View, plan};
 use bytes::Bytes;
 use futures::future::join_all;
-use quorate_entity::{ClusterId, GroupId, InstanceId, NodeId, wire};
+use quorate_entity::{__private::backoff, ClusterId, GroupId, InstanceId, NodeId, wire};
 use quorate_net::transport::{Counterpart, Transport};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -132,7 +132,7 @@ impl Bootstrap {
                     tracing::info!(node = self.hello.name, "not a member yet: {why}");
                     (wait, last) = (ROUND_MIN, why);
                 }
-                Round::Waiting(_) => wait = (wait * 2).min(ROUND_MAX),
+                Round::Waiting(_) => wait = backoff(wait, ROUND_MAX, 1),
                 Round::Listening => wait = self.founds_from.saturating_duration_since(Instant::now()).min(ROUND_MAX),
             }
             tokio::time::sleep(wait).await;

@@ -67,14 +67,14 @@ pub async fn settle(nodes: &[Arc<Node>], at_ms: u64) -> Result<Option<u64>, Stri
 /// The backlog of each shard, as its owner has applied it. `None` if a shard has no owner.
 async fn backlogs(nodes: &[Arc<Node>]) -> Option<BTreeMap<u16, Backlog>> {
     let mut found = BTreeMap::new();
-    let hosts: Vec<_> = nodes.iter().flat_map(|node| node.hosts()).collect();
+    let hosts: Vec<_> = nodes.iter().flat_map(|node| node.roster.hosts()).collect();
     for host in hosts {
         let (group, machine) = (host.group().id(), host.machine());
         if group != GroupId::CATALOG && host.leading().await.is_ok() {
             found.insert(group.0, machine.look(|state| backlog(state, machine.registry())));
         }
     }
-    (found.len() == nodes.first()?.shards().len()).then_some(found)
+    (found.len() == nodes.first()?.status.shards().len()).then_some(found)
 }
 
 fn backlog(state: &AppliedState, registry: &Registry) -> Backlog {

@@ -287,6 +287,6 @@ fn register_feed(extension: &mut Extension<'_>) {
 fn feeds_of(node: NodeHandle) -> impl Fn() -> Option<Feeds> {
     move || {
         let cluster = node.cluster()?;
-        Some(Feeds(cluster.caller_at(cluster.node().membership_of_cluster()?)))
+        Some(Feeds(cluster.caller_at(cluster.node().roster.member.get().cloned()?)))
     }
 }

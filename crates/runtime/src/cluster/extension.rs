@@ -184,9 +184,9 @@ impl Extended {
         for entity_type in self.registry.entity_types() {
             ActorKind::Entity.restarts(entity_type.name()).increment(0);
         }
-        node.spawner().spawn(report_certificates(Cluster::of(vec![node.clone()])));
+        node.lifecycle.spawner().spawn(report_certificates(Cluster::of(vec![node.clone()])));
         for (name, service) in self.services {
-            node.app_spawner().spawn_as(SERVICE, name, service(Cluster::of(vec![node.clone()])));
+            node.lifecycle.app_spawner().spawn_as(SERVICE, name, service(Cluster::of(vec![node.clone()])));
         }
     }
 }

@@ -41,7 +41,7 @@ pub(super) struct Nodes {
 impl Drop for Nodes {
     fn drop(&mut self) {
         if self.are_owned {
-            self.all.iter().for_each(|node| node.abandon());
+            self.all.iter().for_each(|node| node.lifecycle.abandon());
         }
     }
 }
@@ -106,7 +106,7 @@ impl Cluster {
     /// Waits until this node has joined. Fails if it has stopped.
     pub(super) async fn member_within(&self, timeout: Duration) -> Result<InCluster, Unavailable> {
         self.node().router(timeout).await?;
-        Ok(self.node().membership_of_cluster().expect("a node with a router has joined"))
+        Ok(self.node().roster.member.get().cloned().expect("a node with a router has joined"))
     }
 
     pub(super) async fn member(&self) -> Result<InCluster, Unavailable> {
@@ -133,7 +133,7 @@ impl Cluster {
 
     /// The name of this node.
     pub fn name(&self) -> &str {
-        &self.node().config().node.name
+        &self.node().config.node.name
     }
 
     /// The cluster's time, in milliseconds since the Unix epoch. Entities use it for their decisions. A jump of this
@@ -144,13 +144,13 @@ impl Cluster {
 
     /// The members, as this node knows them.
     pub fn members(&self) -> Vec<MemberStatus> {
-        self.node().members()
+        self.node().status.members.all()
     }
 
     /// The app version of each member, by name: see `Builder::app_version`. `None` if the member gives none, or if
     /// this node has not reached it yet. A member that is down has the version that it had last.
     pub fn app_versions(&self) -> BTreeMap<String, Option<String>> {
-        self.node().app_versions()
+        self.node().status.app_versions()
     }
 
     /// True if every member runs this version of the app. Send a new kind of command only then.
@@ -162,7 +162,7 @@ impl Cluster {
     /// Waits until this node has joined its cluster, and has recovered its data. If it [fails](Cluster::failed) before, the
     /// error is [`Unavailable::Invalid`] with the reason.
     pub async fn ready(&self, timeout: Duration) -> Result<(), Unavailable> {
-        let mut phase = self.node().phase();
+        let mut phase = self.node().lifecycle.watch_phase();
         let ready = async { phase.wait_for(|p| *p == Phase::Ready).await.is_ok() };
         tokio::select! {
             biased;
@@ -177,20 +177,20 @@ impl Cluster {
     ///
     /// A service that has waited for this gets up to 3 s to finish, while the node still serves.
     pub async fn draining(&self) {
-        self.node().wait_for_caller();
-        self.node().stopping().await;
+        self.node().lifecycle.awaited_services.wait_for_caller();
+        self.node().lifecycle.stopping().await;
     }
 
     /// Completes when this node has failed after its start, with the reason: for example a failed disk, or a data
     /// directory of another cluster.
     pub async fn failed(&self) -> String {
-        self.node().failed().await
+        self.node().lifecycle.failed().await
     }
 
     /// Completes when this node has left its cluster, after its removal by an operator. The node still runs:
     /// [`Cluster::shutdown`] stops it.
     pub async fn left(&self) {
-        self.node().left().await;
+        self.node().lifecycle.left().await;
     }
 
     /// Hands leadership over, finishes the requests in progress, and stops. The node stays a member. Its data

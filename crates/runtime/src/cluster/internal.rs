@@ -18,6 +18,7 @@ use crate::{
     features::{Feature, NotUpgraded},
     hosted::AllActors,
     inspection::{HoldStatus, Holds, Inspector, Resolved},
+    node::audit,
     request::{Consistency, Idempotency, Unavailable},
 };
 use futures::future::BoxFuture;
@@ -38,7 +39,7 @@ const REFILL_JOIN_WAIT: Duration = Duration::from_secs(1);
 impl Cluster {
     /// True if this node has registered `E` itself, and not another type with its name.
     pub fn has_entity<E: Entity>(&self) -> bool {
-        self.node().registry().has_entity::<E>()
+        self.node().registry.has_entity::<E>()
     }
 
     /// The value from [`Builder::attachment`](super::Builder::attachment), if it has this type.
@@ -55,12 +56,12 @@ impl Cluster {
 
     /// The runtime's sections of this node's configuration.
     pub fn config(&self) -> &Config {
-        self.node().config()
+        &self.node().config
     }
 
     /// This node's summary of itself and its shards.
     pub fn status(&self) -> NodeStatus {
-        self.node().status()
+        self.node().status.summary()
     }
 
     /// The switch for fault injection into this node.
@@ -68,27 +69,27 @@ impl Cluster {
     /// # Errors
     /// [`FaultError::NotAllowed`]: the node was not started with `Builder::allow_faults`.
     pub fn faults(&self) -> Result<&FaultSwitch, FaultError> {
-        self.node().faults().ok_or(FaultError::NotAllowed)
+        self.node().faults.as_ref().ok_or(FaultError::NotAllowed)
     }
 
     /// Returns `true` if this node's requests reach a member, over their link or through a relay. True for itself.
     pub fn reaches(&self, member: NodeId) -> bool {
-        self.node().reaches(member)
+        self.node().roster.reaches(member)
     }
 
     /// True if this node has neither failed nor left, and reaches most members or a quorum of every shard.
     pub fn reaches_majority(&self) -> bool {
-        self.node().reaches_majority()
+        self.node().status.reaches_majority()
     }
 
     /// The cut links of this node, and of the members that it is linked with.
     pub fn cut_links(&self) -> Vec<CutLink> {
-        self.node().cut_links()
+        self.node().status.cut_links()
     }
 
     /// The newest protocol version that every member speaks. During a rolling upgrade, it is that of the older build.
     pub fn common_protocol(&self) -> u16 {
-        self.node().common_protocol()
+        self.node().status.common_protocol()
     }
 
     /// True if every member has the feature.
@@ -106,38 +107,38 @@ impl Cluster {
 
     /// Every shard, as seen from this node.
     pub fn shards(&self) -> Vec<ShardStatus> {
-        self.node().shards()
+        self.node().status.shards()
     }
 
     /// The number of shards; `None` until this node has joined. Unlike [`Cluster::shards`], it waits for no replica's lock.
     pub fn shard_count(&self) -> Option<u16> {
-        self.node().shard_count()
+        self.node().roster.member.get().map(|member| member.router.shards())
     }
 
     /// The events of the cluster, as this node sees them.
     pub fn feed(&self) -> &Feed {
-        self.node().feed()
+        &self.node().feed
     }
 
     /// Broken invariants that this node has found and that still exist.
     pub fn findings(&self) -> Vec<Finding> {
-        self.node().findings()
+        audit::findings(self.node().roster.hosts())
     }
 
     /// The running hashes of this node's replicas, by shard.
     pub fn state_hashes(&self) -> Vec<ShardHash> {
-        self.node().state_hashes()
+        audit::state_hashes(self.node().roster.hosts())
     }
 
     /// This node's present phase, and its changes.
     pub fn phase(&self) -> watch::Receiver<Phase> {
-        self.node().phase()
+        self.node().lifecycle.watch_phase()
     }
 
     /// Announces that this node is going to stop. Its phase becomes [`Phase::Draining`], so `/readyz` fails and load
     /// balancers send requests elsewhere. The node still serves everything until [`Cluster::shutdown`].
     pub fn begin_draining(&self) {
-        self.node().begin_draining();
+        self.node().lifecycle.begin_draining();
     }
 
     /// The same handle, for work that is admitted. Its steps need admission only inside of
@@ -229,19 +230,19 @@ impl Cluster {
     /// The inspector of a type that this node has registered.
     pub async fn inspector(&self, entity_type: &str) -> Result<Inspector, Unavailable> {
         let unknown = || Unavailable::UnknownType { entity_type: entity_type.to_owned() };
-        let registered = self.node().registry().entity_type(entity_type).ok_or_else(unknown)?;
+        let registered = self.node().registry.entity_type(entity_type).ok_or_else(unknown)?;
         let (router, timeout) = self.way().await?;
         Ok(Inspector { router, timeout, entity_type: registered.name(), json: registered.json() })
     }
 
     /// The sorted names of the registered types, each with [`Inspector::takes_commands`].
     pub fn entity_types(&self) -> BTreeMap<&'static str, bool> {
-        self.node().registry().entity_types().map(|known| (known.name(), known.json().takes_commands())).collect()
+        self.node().registry.entity_types().map(|known| (known.name(), known.json().takes_commands())).collect()
     }
 
     /// The hold, as this node's replicas know it. They may lag. `None` if none of them is held.
     pub fn local_hold(&self) -> Option<HoldStatus> {
-        Holds::new(&self.node().membership_of_cluster()?).local()
+        Holds::new(&self.node().roster.member.get().cloned()?).local()
     }
 
     /// The hold, as the owners of the shards know it. Like [`Cluster::local_hold`] if they do not answer at once.
@@ -255,7 +256,7 @@ impl Cluster {
     /// The voting replicas that lag, on this node and on the members that it reaches. Each has its shard, its node, and
     /// the number of entries that it lacks, unless it has not answered. Takes a second or more if there are any.
     pub async fn lagging_replicas(&self) -> Vec<(ShardId, NodeId, Option<u64>)> {
-        self.node().lagging_replicas().await
+        self.node().status.lagging_replicas().await
     }
 
     /// The replicas on this node and on the members that answer within a second, by shard and node.
@@ -295,7 +296,7 @@ impl Cluster {
 
     /// The settings that this node compares with its cluster.
     pub fn shared_settings(&self) -> &SharedSettings {
-        &self.node().registry().settings
+        &self.node().registry.settings
     }
 
     /// Checks the settings on which some work depends.
@@ -310,7 +311,7 @@ impl Cluster {
 
     /// The name of a member and the key of a setting, for each difference from the cluster.
     pub fn setting_differences(&self) -> Vec<(String, String)> {
-        self.node().setting_differences()
+        self.node().status.setting_differences()
     }
 
     /// The sentences about this node's settings that no operator may overlook.
@@ -321,7 +322,7 @@ impl Cluster {
     /// The outcomes of backups, the certificates, and the restored settings.
     pub fn upkeep(&self) -> Upkeep<'_> {
         Upkeep {
-            member: self.node().membership_of_cluster(),
+            member: self.node().roster.member.get().cloned(),
             name: self.name(),
             clock: &self.node().clock,
             settings: self.shared_settings(),
@@ -337,7 +338,7 @@ impl Cluster {
 
     /// The number of shards to which the cluster is moving, as far as this node knows.
     pub fn growing_to(&self) -> Option<u16> {
-        let next = self.node().membership_of_cluster()?.router.layouts().borrow().next;
+        let next = self.node().roster.member.get().cloned()?.router.layouts().borrow().next;
         next.map(|next| next.to.shards)
     }
 
@@ -345,7 +346,7 @@ impl Cluster {
     /// after a move or an attempt to switch has begun or ended, and the node retries its own requests until then. Use
     /// this for a wait of your own that must not fail because of a move.
     pub fn extend_for_switch(&self, deadline: Instant) -> Instant {
-        self.node().membership_of_cluster().map_or(deadline, |member| member.router.extend_for_switch(deadline))
+        self.node().roster.member.get().cloned().map_or(deadline, |member| member.router.extend_for_switch(deadline))
     }
 
     /// The lineage of this cluster, as the replicas on this node know it. It is complete at the owner of shard 0.
@@ -359,7 +360,7 @@ impl Cluster {
     /// The handlers that are suspended. A catalog without a quorum is no error: this node's copy stands in for it.
     pub async fn suspended_handlers(&self, consistency: Consistency) -> Vec<String> {
         if consistency != Consistency::Local
-            && let Some(member) = self.node().membership_of_cluster()
+            && let Some(member) = self.node().roster.member.get().cloned()
         {
             refresh_settings(&member).await;
         }
@@ -376,7 +377,7 @@ impl Cluster {
 
     /// True if this node was started to wait for a restore, even if that has ended.
     pub fn is_started_for_restore(&self) -> bool {
-        self.node().registry().awaits_restore
+        self.node().registry.awaits_restore
     }
 
     /// Waits until all shards serve. Returns at once if this node was not started for a restore.
@@ -393,16 +394,16 @@ impl Cluster {
 
     /// The sorted names of the types that [`Builder::publish`](crate::Builder::publish) has registered.
     pub fn publishable_types(&self) -> Vec<String> {
-        self.node().registry().publishers.keys().map(ToString::to_string).collect()
+        self.node().registry.publishers.keys().map(ToString::to_string).collect()
     }
 
     /// Sentences for an operator about the network, refused requests, the disk, and the wait for a restore.
     pub fn warnings(&self) -> Vec<String> {
         let node = self.node();
-        let mut warnings = node.network_warnings();
+        let mut warnings = node.status.network_warnings();
         warnings.extend(node.door.warnings());
-        warnings.extend(node.disk_warning());
-        warnings.extend(node.membership_of_cluster().and_then(|member| waiting::warning(&member.router)));
+        warnings.extend(node.status.disk_warning());
+        warnings.extend(node.roster.member.get().cloned().and_then(|member| waiting::warning(&member.router)));
         warnings
     }
 }

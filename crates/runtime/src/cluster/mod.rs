@@ -63,7 +63,7 @@ pub use crate::{
             running_hash::{Mark, StateHash},
             standing::{Bar, Refill},
         },
-        lists::{IndexSet, IndexWalk},
+        lists::IndexSet,
         registry::{TaskContext, TaskError},
         tap::{Tap, Tapped},
         task_queue::TaskQueue,

@@ -97,7 +97,7 @@ impl Cluster {
     /// # Errors
     /// The state cannot be read.
     pub fn check_receipt(&self, receipt: Receipt) -> Result<ReceiptStatus, quorate_storage::Error> {
-        receipt::check(self.node().membership_of_cluster(), receipt)
+        receipt::check(self.node().roster.member.get().cloned(), receipt)
     }
 
     /// Checks a move to `shards` shards, and says what it would need. Changes nothing.
@@ -145,7 +145,7 @@ impl Cluster {
     /// # Errors
     /// A shard has no quorum, owners keep changing, or ([`Unavailable::Overloaded`]) other backups are being read.
     pub async fn backup(&self) -> Result<Backup, Unavailable> {
-        Backup::take(self.member().await?, &|| self.node().format()).await
+        Backup::take(self.member().await?, &|| self.node().status.format()).await
     }
 
     /// Restores a backup into this cluster, which must have no entities. The number of shards may differ from the
@@ -185,7 +185,7 @@ impl Cluster {
         let caller = self.caller().await?;
         let tokens = Tokens::new(caller.clone(), self.node().tokens.clone());
         let oldest = self.members().into_iter().filter_map(|member| Some((member.protocol?, member.name))).min();
-        restore(&caller, &tokens, self.node().registry().clone(), oldest, file).await
+        restore(&caller, &tokens, self.node().registry.clone(), oldest, file).await
     }
 
     async fn effects(&self) -> Result<AllEffects, Unavailable> {

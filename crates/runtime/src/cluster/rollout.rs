@@ -35,7 +35,7 @@ pub struct RunningBuild {
 /// `None` if all members run the same build, as far as this node's copy of the catalog shows.
 pub fn rollout(cluster: &Cluster) -> Option<Rollout> {
     let node = cluster.node();
-    let (builds, members) = (node.membership_of_cluster()?.router.builds(), node.known_members());
+    let (builds, members) = (node.roster.member.get().cloned()?.router.builds(), node.roster.view.members());
     let describe = |build: &Build| {
         let nodes = members.iter().filter(|member| builds.of(member.node) == Some(build));
         RunningBuild {
@@ -50,7 +50,7 @@ pub fn rollout(cluster: &Cluster) -> Option<Rollout> {
 
 /// Some of the events, timers and tells that owners have needed, and cannot read. A shard that does not answer adds none.
 pub async fn unreadable(cluster: &Cluster) -> Vec<Unreadable> {
-    let Some(member) = cluster.node().membership_of_cluster() else { return Vec::new() };
+    let Some(member) = cluster.node().roster.member.get().cloned() else { return Vec::new() };
     if member.router.builds().is_empty() || cluster.require(Feature::Rollouts).is_err() {
         return Vec::new();
     }

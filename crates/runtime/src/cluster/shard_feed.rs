@@ -25,7 +25,7 @@ impl ShardFeed {
     /// # Errors
     /// [`FeedError`]. After [`FeedError::Unavailable`], read again with the same cursor.
     pub async fn read(&self, cursor: &FeedCursor, options: FeedOptions) -> Result<FeedPage, FeedError> {
-        self.read_until(cursor, options, self.cluster.node().stopping()).await
+        self.read_until(cursor, options, self.cluster.node().lifecycle.stopping()).await
     }
 
     /// Like [`ShardFeed::read`]. When `stop` completes, the wait ends with an empty page.

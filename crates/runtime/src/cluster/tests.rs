@@ -100,7 +100,7 @@ async fn add(cluster: &Cluster, amount: u64) -> Result<Answer<u64>, AskError<Str
 fn kept(cluster: &Cluster, nodes: usize) -> Vec<usize> {
     let rows = |node: usize| {
         let rows = |first: &[u8], end: &[u8]| {
-            let hosts = cluster.on_node(node).node().hosts();
+            let hosts = cluster.on_node(node).node().roster.hosts();
             let count = hosts.iter().map(|host| host.machine().look(|s| s.overlay.scan(first, end, 1000)));
             count.map(|rows| rows.expect("readable").len()).sum::<usize>()
         };
@@ -222,7 +222,7 @@ async fn a_wait_for_a_change_ends_at_an_owner_that_hands_its_shard_over() {
     let key = EntityKey::new(Tally::TYPE, "awaited").expect("a good id");
     let group = router.group_of(&key).expect("a shard");
     let hosts: Vec<_> = (0..3)
-        .filter_map(|node| cluster.on_node(node).node().hosts().into_iter().find(|h| h.group().id() == group))
+        .filter_map(|node| cluster.on_node(node).node().roster.hosts().into_iter().find(|h| h.group().id() == group))
         .collect();
     let owner = hosts.iter().find(|host| host.is_serving()).expect("an owner").clone();
     let query = Query::Changed { after: 0, timeout_ms: 3_600_000 };

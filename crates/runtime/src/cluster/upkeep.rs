@@ -145,7 +145,7 @@ pub(super) async fn report_certificates(cluster: Cluster) {
         // The pause comes first, because the HTTP interface adds its certificate after the start.
         tokio::time::sleep(CERTIFICATE_CHECK_INTERVAL).await;
         certificates.read_again().await;
-        if let Some(member) = cluster.node().membership_of_cluster() {
+        if let Some(member) = cluster.node().roster.member.get().cloned() {
             report(&member, Report::Certificates(member.node, certificates.ends())).await;
         }
     }

@@ -68,11 +68,11 @@ async fn until(reason: &str, holds: impl AsyncFn() -> bool) {
 
 /// Waits until all replicas were found to be equal, and has them store everything.
 async fn until_compared(cluster: &Cluster) {
-    let hosts = || (0..3).flat_map(|node| cluster.on_node(node).node().hosts()).collect::<Vec<_>>();
+    let hosts = || (0..3).flat_map(|node| cluster.on_node(node).node().roster.hosts()).collect::<Vec<_>>();
     let is_sound = |host: &Arc<ShardHost>| {
-        let status = replica_status(&host);
+        let status = replica_status(host);
         let is_compared = status.compared.is_some_and(|rows| rows.index == host.lag().last_log_index);
-        is_compared && status.bar.is_none() && status.differs_from.is_empty() && evidence(&host).origin.is_none()
+        is_compared && status.bar.is_none() && status.differs_from.is_empty() && evidence(host).origin.is_none()
     };
     until("all replicas are equal", async || hosts().iter().filter(|host| is_sound(host)).count() == 6).await;
     for host in hosts() {
@@ -194,7 +194,7 @@ async fn wrong_replica_of_the_catalog_is_refilled() {
 async fn compare_all(cluster: &Cluster) -> Vec<ReplicaStatus> {
     let mut statuses = Vec::new();
     for node in 0..3 {
-        let member = cluster.on_node(node).node().membership_of_cluster().expect("a member");
+        let member = cluster.on_node(node).node().roster.member.get().cloned().expect("a member");
         let host = host(cluster, node, GroupId(SHARD.0)).await;
         round(&member, &host).await;
         super::compare(&member, &host).await;
@@ -207,9 +207,9 @@ async fn compare_all(cluster: &Cluster) -> Vec<ReplicaStatus> {
 async fn round_is_postponed_while_a_node_scans_another_shard() {
     let cluster = start_with(Network::new(), Duration::ZERO).await;
     cluster.entity::<Tally>("1").ask(1_u64).await.expect("acknowledged");
-    let member = cluster.on_node(0).node().membership_of_cluster().expect("a member");
+    let member = cluster.on_node(0).node().roster.member.get().cloned().expect("a member");
     let first = host(&cluster, 0, GroupId(SHARD.0)).await;
-    let other = ScanTurn::of(&cluster.on_node(2).node().membership_of_cluster().expect("a member").router);
+    let other = ScanTurn::of(&cluster.on_node(2).node().roster.member.get().cloned().expect("a member").router);
     let turn = other.take().await;
     assert_eq!(round(&member, &first).await, Round::Postponed);
     assert!(!Scans::of(&first).is_running() && Scans::of(&first).last().is_none(), "the other replicas wait, too");
@@ -240,7 +240,12 @@ async fn replicas_that_differ_without_a_majority_wait_for_an_operator() {
     let cluster = start_disputed(Network::new()).await;
     assert!(compare_all(&cluster).await.iter().all(|status| status.is_disputed && status.bar.is_none()));
     assert_eq!((cluster.status().violations, cluster.findings().len()), (2, 2));
-    assert!(cluster.backup().await.is_err_and(|refusal| refusal.is_replicas_differ()));
+    assert!(
+        cluster
+            .backup()
+            .await
+            .is_err_and(|refusal| matches!(refusal, crate::request::Unavailable::ReplicasDiffer { .. }))
+    );
     cluster.entity::<Tally>("other").ask(1_u64).await.expect("writes go on");
 
     cluster.on_node(1).refill(SHARD).await.expect("the operator names one");

@@ -9,7 +9,6 @@ mod directory;
 pub mod events;
 mod every_second;
 pub mod faults;
-mod forwarding;
 pub mod last_work;
 mod lifecycle;
 mod membership;

@@ -79,7 +79,7 @@ mod tests {
         // A waiting tell holds the watermark back, so every later one leaves a record.
         cluster.stop_entity(Fan::TYPE, "0", None).await.unwrap();
         cluster.entity::<Fan>("source").ask(800_u32).await.unwrap();
-        let hosts = cluster.node().hosts();
+        let hosts = cluster.node().roster.hosts();
         let records = || hosts.iter().map(|host| host.machine().look(|state| state.received.count())).sum::<usize>();
         // A tell after the resumption would delete most records, and the few others would stay for a minute.
         let waiting = || hosts.iter().map(|host| host.machine().outbox_len()).sum::<usize>();

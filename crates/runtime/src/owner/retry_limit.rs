@@ -8,6 +8,7 @@ use crate::{
     replica::Options,
     request::{CommandReply, Unavailable},
 };
+use quorate_entity::__private::backoff;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -36,7 +37,7 @@ impl RetryLimit {
 
     /// The wait before the next attempt.
     pub fn pause(&self) -> Duration {
-        (PAUSE_MIN * (1 << self.refusals.min(10))).min(PAUSE_MAX)
+        backoff(PAUSE_MIN, PAUSE_MAX, self.refusals)
     }
 }
 

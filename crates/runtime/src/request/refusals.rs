@@ -36,16 +36,6 @@ impl Unavailable {
         matches!(self, Self::Held)
     }
 
-    /// True for [`Unavailable::ReplicasDiffer`].
-    pub fn is_replicas_differ(&self) -> bool {
-        matches!(self, Self::ReplicasDiffer { .. })
-    }
-
-    /// True for [`Unavailable::SettingDiffers`].
-    pub fn is_setting_differs(&self) -> bool {
-        matches!(self, Self::SettingDiffers { .. })
-    }
-
     /// True for [`Unavailable::ActorDown`].
     pub fn is_actor_down(&self) -> bool {
         matches!(self, Self::ActorDown { .. })

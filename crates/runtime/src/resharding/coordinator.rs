@@ -14,7 +14,7 @@ use crate::{
     routing::{InCluster, Router, Routes},
 };
 use futures::future::join_all;
-use quorate_entity::GroupId;
+use quorate_entity::{__private::backoff, GroupId};
 use quorate_telemetry::names;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -108,7 +108,7 @@ async fn attempt(member: &InCluster, next: Move) {
         // Until the catalog has the abort, the shards stay sealed.
         let mut layouts = member.router.layouts();
         if layouts.borrow_and_update().next.is_some_and(|now| !now.is_sealing) {
-            let pause = Duration::from_secs(1 << attempt.min(6)).min(ABORT_PAUSE_MAX);
+            let pause = backoff(Duration::from_secs(1), ABORT_PAUSE_MAX, attempt);
             _ = tokio::time::timeout(pause, layouts.changed()).await;
         }
     }

@@ -74,8 +74,10 @@ pub struct Receiver<'a> {
 /// Answers the encoded requests of one type.
 pub struct Handler {
     pub tags: Tags,
-    answer: for<'a> fn(&'a Receiver<'a>, NodeId, &'a [u8]) -> BoxFuture<'a, Result<Vec<u8>, codec::Error>>,
+    answer: AnswerPeer,
 }
+
+type AnswerPeer = for<'a> fn(&'a Receiver<'a>, NodeId, &'a [u8]) -> BoxFuture<'a, Result<Vec<u8>, codec::Error>>;
 
 impl Tags {
     pub const fn new(request: &'static [u8], response: &'static [u8]) -> Self {

@@ -13,7 +13,7 @@ use crate::{
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
-use quorate_entity::{ClusterId, EntityKey, GroupId, NodeId, wire};
+use quorate_entity::{__private::backoff, ClusterId, EntityKey, GroupId, NodeId, wire};
 use quorate_net::transport::{self, Class};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{collections::HashMap, sync::Arc, time::Duration};
@@ -437,8 +437,7 @@ pub enum SendFailure {
 
 /// Waits before the next attempt. Returns `false` if the deadline comes first.
 pub async fn pause(attempt: u32, deadline: Instant) -> bool {
-    let wait = (BACKOFF_MIN * (1 << attempt.min(5))).min(BACKOFF_MAX);
-    let until = Instant::now() + wait;
+    let until = Instant::now() + backoff(BACKOFF_MIN, BACKOFF_MAX, attempt);
     if until >= deadline {
         return false;
     }

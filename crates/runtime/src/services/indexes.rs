@@ -5,17 +5,12 @@ use crate::{
     replica::{
         applied::AppliedState,
         entry::Item,
-        lists::{IndexRow, IndexSet, IndexStep, IndexWalk},
+        lists::{IndexRow, IndexSet, IndexStep},
     },
     request::Unavailable,
 };
 use quorate_entity::Entity;
-use std::{
-    marker::PhantomData,
-    ops::{ControlFlow, Range},
-    sync::Arc,
-    time::Duration,
-};
+use std::{marker::PhantomData, ops::Range, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 /// A build waits while the changes of this many checkpoints are not written. Clients are refused only much later.
@@ -36,7 +31,7 @@ impl<E: Entity> IndexReader<'_, E> {
     /// # Errors
     /// The index cannot be read.
     pub fn rows(&self, positions: Range<&[u8]>, limit: usize) -> Result<Option<Vec<IndexRow>>, Unavailable> {
-        self.state.indexes.scan_ids(&self.state.overlay, self.index, positions, limit).map_err(unreadable)
+        self.state.indexes.scan(&self.state.overlay, self.index, positions, limit).map_err(unreadable)
     }
 
     /// The version and the state of a row's entity.
@@ -110,50 +105,6 @@ impl OwnedShard {
             tokio::time::sleep(CONFIRM_PAUSE).await;
         }
         Ok(())
-    }
-
-    /// The positions of up to `limit` rows of an index; none unless it is ready. It reads no entity.
-    ///
-    /// # Errors
-    /// The index cannot be read.
-    pub fn index_positions<E: Entity>(
-        &self,
-        (scope, definition): (&str, &str),
-        positions: Range<&[u8]>,
-        limit: usize,
-    ) -> Result<Vec<Vec<u8>>, Unavailable> {
-        let rows = self
-            .session()
-            .machine
-            .look(|state| state.indexes.scan(&state.overlay, (E::TYPE, scope, definition), positions, limit));
-        Ok(rows.map_err(unreadable)?.into_iter().flatten().map(|(position, _)| position).collect())
-    }
-
-    /// Reads up to `limit` rows of an index at one moment. `visit` gets the first of them of each entity: its position,
-    /// and the id, the version and the state of the entity. Keep it short: the shard applies nothing meanwhile.
-    ///
-    /// # Errors
-    /// The index cannot be read.
-    pub fn walk_index<E: Entity>(
-        &self,
-        (scope, definition): (&str, &str),
-        positions: Range<&[u8]>,
-        limit: usize,
-        mut visit: impl FnMut(&[u8], &str, u64, &E::State) -> ControlFlow<()>,
-    ) -> Result<IndexWalk, Unavailable> {
-        let walked = self.session().machine.look(|state| {
-            state.indexes.walk(
-                state.entity_reader(),
-                (E::TYPE, scope, definition),
-                positions,
-                limit,
-                |position, id, version, state| {
-                    let state = state.downcast_ref::<E::State>();
-                    state.map_or(ControlFlow::Continue(()), |state| visit(position, id, version, state))
-                },
-            )
-        });
-        walked.map_err(unreadable)
     }
 
     /// Lets `read` see several ranges of an index at one moment. Keep it short: the shard applies nothing meanwhile.

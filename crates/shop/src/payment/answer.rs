@@ -8,6 +8,8 @@ use crate::{
     gateway::messages::{GatewayResponse, Operation},
     order,
 };
+use quorate_entity::__private::backoff;
+use std::time::Duration;
 
 /// Number of successive unanswered queries after which the order is notified, each time.
 pub const QUERIES_BEFORE_NOTICE: u32 = 3;
@@ -150,6 +152,6 @@ pub(super) fn clipped(mut reason: String) -> String {
 }
 
 pub(super) fn query_wait_ms(round: u32) -> u64 {
-    let doublings = round.saturating_sub(1).min(20);
-    QUERY_WAIT_MIN_MS.saturating_mul(1 << doublings).min(QUERY_WAIT_MAX_MS)
+    let [first, max] = [QUERY_WAIT_MIN_MS, QUERY_WAIT_MAX_MS].map(Duration::from_millis);
+    backoff(first, max, round.saturating_sub(1)).as_millis() as u64
 }

@@ -34,7 +34,7 @@ use crate::{
     routing::InCluster,
 };
 use parking_lot::Mutex;
-use quorate_entity::ClusterId;
+use quorate_entity::{__private::backoff, ClusterId};
 use quorate_net::transport::Transport;
 use quorate_storage as storage;
 use quorate_storage::Storage;
@@ -195,7 +195,7 @@ impl Rejoiner {
                 }
             }
             tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(ROUND_MAX);
+            pause = backoff(pause, ROUND_MAX, 1);
             let start = (self.start.boot_id, self.start.get());
             asked_at = Instant::now();
             opinions = ask(&self.others(), &self.roster.transport, &self.storage, identity, start).await?;
@@ -233,7 +233,7 @@ impl Rejoiner {
                 Err(why) => return self.lifecycle.fail(why),
             }
             tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(ROUND_MAX);
+            pause = backoff(pause, ROUND_MAX, 1);
         }
     }
 

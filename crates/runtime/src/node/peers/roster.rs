@@ -6,7 +6,7 @@ use crate::{
     config::Config,
     owner::ShardHost,
     request::{CommandReply, Consistency},
-    routing::{InCluster, KnownView, Routes},
+    routing::{InCluster, KnownView},
 };
 use quorate_entity::{ClusterId, InstanceId, NodeId};
 use quorate_net::transport::{LinkView, Transport, is_up};
@@ -58,13 +58,6 @@ impl Roster {
     /// The catalog, read from its owner.
     pub async fn read_catalog(&self) -> Option<View> {
         self.member.get()?.read_catalog(Consistency::Linearizable).await
-    }
-
-    /// Makes the routes as new as the catalog, if its owner answers.
-    pub async fn refresh_routes(&self) -> Option<View> {
-        let view = self.read_catalog().await?;
-        self.member.get()?.router.set_routes(Routes::from(&view));
-        Some(view)
     }
 }
 

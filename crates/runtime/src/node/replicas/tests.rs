@@ -35,7 +35,7 @@ async fn reads_of_few_large_entities_do_not_stay_in_memory() {
         config.shard.checkpoint_interval = Duration::from_secs(3600);
     };
     let cluster = Cluster::in_memory(1).entity::<Text>().configure(small).start().await.unwrap();
-    assert_eq!(cluster.node().config().storage.cache_bytes_max, ByteSize::mib(48));
+    assert_eq!(cluster.node().config.storage.cache_bytes_max, ByteSize::mib(48));
     let ids: Vec<String> = (0..20).map(|n| n.to_string()).collect();
     for id in &ids {
         cluster.entity::<Text>(id.as_str()).ask(500_000_usize).await.unwrap();
@@ -83,7 +83,7 @@ async fn large_commands_wait_for_checkpoints() {
         config.shard.command_timeout = PATIENCE * 2;
     };
     let cluster = Cluster::in_memory(1).entity::<Note>().configure(small).start().await.unwrap();
-    let (config, router) = (cluster.node().config(), cluster.node().router(PATIENCE).await.unwrap());
+    let (config, router) = (cluster.config(), cluster.node().router(PATIENCE).await.unwrap());
     let limit = config.backlog_bytes_max(SHARDS, &config.replica_options(SHARDS).0).unwrap();
     let keys = (0..).map(|number| EntityKey::new("note", number.to_string()).unwrap());
     let (cluster, host) = (&cluster, &router.host(SHARD).unwrap());

@@ -18,7 +18,7 @@ use crate::{
     },
     request::{BatchLane, CommandReply, Tell, TellBatch, Tells, Unavailable},
 };
-use quorate_entity::GroupId;
+use quorate_entity::{__private::backoff, GroupId};
 use quorate_telemetry::Traceparent;
 use smallvec::SmallVec;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -186,7 +186,7 @@ async fn deliver(sender: &Arc<Sender>, pair: &Pair, mut tells: Vec<(Tell, Permit
 /// Sends a tell until it is settled. Returns `false` if the session is ending.
 async fn deliver_alone(sender: &Sender, pair: &Pair, tell: Tell, permit: Permit) -> bool {
     let (outbox, number) = (&sender.outbox, tell.number);
-    let (mut window, mut turn, mut backoff) = (Some(permit.window), Some(permit.turn), BACKOFF_MIN);
+    let (mut window, mut turn, mut pause) = (Some(permit.window), Some(permit.turn), BACKOFF_MIN);
     let mut retry_permit = None;
     loop {
         if window.is_none() {
@@ -226,8 +226,8 @@ async fn deliver_alone(sender: &Sender, pair: &Pair, tell: Tell, permit: Permit)
                     retry_permit = outbox.room.retry_permit(tell.chain, target).await;
                 }
             }
-            tokio::time::sleep(backoff).await;
-            backoff = (backoff * 2).min(BACKOFF_MAX);
+            tokio::time::sleep(pause).await;
+            pause = backoff(pause, BACKOFF_MAX, 1);
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::{
     request::{CausalChain, Cause, CommandReply, CommandRequest},
 };
 use metrics::{counter, gauge};
-use quorate_entity::{EntityKey, Retry, TaskOutcome, TimedTask, Versioned, wire};
+use quorate_entity::{__private::backoff, EntityKey, Retry, TaskOutcome, TimedTask, Versioned, wire};
 use quorate_net::__private::supervision::{self, Panicked};
 use quorate_telemetry::Traceparent;
 use std::{pin::pin, sync::Arc, time::Duration};
@@ -191,7 +191,7 @@ impl Attempts {
                     Err(_) => tracing::error!(entity = %self.from, "the task fallback has panicked"),
                 }
                 tokio::time::sleep(pause).await;
-                pause = (pause * 2).min(FALLBACK_BACKOFF_MAX);
+                pause = backoff(pause, FALLBACK_BACKOFF_MAX, 1);
             }
         };
         let ended = tokio::time::timeout(self.time_left(), ended).await;

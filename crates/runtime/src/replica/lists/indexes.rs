@@ -20,7 +20,7 @@ use crate::replica::{
         Registry, State,
         app_code::{Code, under_lock},
     },
-    rows::{RowKind, decode, keys, overlay::Overlay, scan::Pairs},
+    rows::{RowKind, decode, keys, overlay::Overlay},
 };
 use bytes::Bytes;
 use quorate_entity::EntityKey;
@@ -29,7 +29,7 @@ use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::{ControlFlow, Range},
+    ops::Range,
     sync::Arc,
 };
 
@@ -71,18 +71,7 @@ enum Stage {
     Dropping(Vec<u8>),
 }
 
-/// The end of a read of an index. The *position* of a row is its key, followed by the id of its entity.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum IndexWalk {
-    /// The shard has no such index, or is still building it.
-    NotReady,
-    /// All rows of the range were read.
-    End,
-    /// The rows from this position on were not read.
-    Rest(Vec<u8>),
-}
-
-/// A row of an index.
+/// A row of an index. Its *position* is its key, followed by the id of its entity.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub struct IndexRow {
@@ -181,64 +170,24 @@ impl Indexes {
         Ok(())
     }
 
-    /// The positions and the values of up to `limit` rows of an index; `None` unless it is ready.
+    /// Up to `limit` rows of an index; `None` unless it is ready.
     pub(crate) fn scan(
         &self,
         rows: &Overlay,
         (entity_type, scope, definition): (&str, &str, &str),
         positions: Range<&[u8]>,
         limit: usize,
-    ) -> Result<Option<Pairs>, Error> {
+    ) -> Result<Option<Vec<IndexRow>>, Error> {
         let Some(scope) = self.0.get(&scope_key(entity_type, scope)) else { return Ok(None) };
         let is_asked = |index: &&Index| index.stage == Stage::Ready && index.definition == definition;
         let Some(index) = scope.indexes.iter().find(is_asked) else { return Ok(None) };
         let prefix = scope.prefix(index);
         let (start, end) = ([prefix.as_slice(), positions.start].concat(), [prefix.as_slice(), positions.end].concat());
-        let rows = rows.scan(&start, &end, limit)?.into_iter();
-        Ok(Some(rows.map(|(row, value)| (row[prefix.len()..].to_vec(), value)).collect()))
-    }
-
-    /// Like [`Self::scan`], with the id of each row's entity.
-    pub(crate) fn scan_ids(
-        &self,
-        rows: &Overlay,
-        index: (&str, &str, &str),
-        positions: Range<&[u8]>,
-        limit: usize,
-    ) -> Result<Option<Vec<IndexRow>>, Error> {
-        let row = |(position, value): (Vec<u8>, Bytes)| {
-            let id = entity_of(index.0, &position, &value)?.id;
-            Ok(IndexRow { position, id })
+        let row = |(key, value): (Vec<u8>, Bytes)| {
+            let position = key[prefix.len()..].to_vec();
+            Ok(IndexRow { id: entity_of(entity_type, &position, &value)?.id, position })
         };
-        self.scan(rows, index, positions, limit)?.map(|rows| rows.into_iter().map(row).collect()).transpose()
-    }
-
-    /// Reads up to `limit` rows of an index. `visit` gets the first of them of each entity: its position, and the id, the
-    /// version and the state of the entity.
-    pub(crate) fn walk(
-        &self,
-        entities: EntityReader<'_>,
-        index: (&str, &str, &str),
-        positions: Range<&[u8]>,
-        limit: usize,
-        mut visit: impl FnMut(&[u8], &str, u64, &State) -> ControlFlow<()>,
-    ) -> Result<IndexWalk, Error> {
-        let Some(rows) = self.scan(entities.overlay, index, positions, limit)? else { return Ok(IndexWalk::NotReady) };
-        let (entity_type, mut visited) = (index.0, BTreeSet::new());
-        for (number, (position, value)) in (1..).zip(&rows) {
-            let entity = entity_of(entity_type, position, value)?;
-            let mut is_last = number == limit;
-            if visited.insert(entity.id.clone()) {
-                is_last |= entities.with_entity(&entity, |found| match &found.state {
-                    Some(state) => Ok(visit(position, &entity.id, found.version, state).is_break()),
-                    None => Err(Error::Corrupt { place: "an index".into(), detail: format!("{entity} has no state") }),
-                })?;
-            }
-            if is_last {
-                return Ok(IndexWalk::Rest(keys::after(position)));
-            }
-        }
-        Ok(IndexWalk::End)
+        rows.scan(&start, &end, limit)?.into_iter().map(row).collect::<Result<_, _>>().map(Some)
     }
 
     fn rows_of(&self, entities: EntityReader<'_>, entity: &EntityKey) -> Result<BTreeSet<Vec<u8>>, Error> {

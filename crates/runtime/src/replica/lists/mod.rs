@@ -21,7 +21,7 @@ use quorate_entity::{GroupId, NodeId, Place};
 use serde::{Deserialize, Serialize};
 
 pub use counts::read_counts;
-pub use indexes::{IndexRow, IndexSet, IndexStep, IndexWalk, Indexes};
+pub use indexes::{IndexRow, IndexSet, IndexStep, Indexes};
 pub use read::read;
 pub use rebuild::open;
 pub use rows::{ListWriter, Lists, Versions, of, write_rows};

@@ -38,7 +38,7 @@ pub struct Address {
     /// City, town or village.
     #[schema(min_length = 1, max_length = 200, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub city: String,
-    /// OrderState, province or county.
+    /// State, province or county.
     #[serde(default)]
     #[schema(max_length = 200, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     pub state: Option<String>,

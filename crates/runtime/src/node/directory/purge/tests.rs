@@ -46,7 +46,7 @@ async fn start(dir: &Path, state_engine: StateEngine, clock: Clock) -> Cluster {
 async fn mark_and_redact(cluster: &Cluster, dir: &Path) {
     let note = cluster.entity::<Note>("note");
     note.ask(MARK.to_owned()).await.unwrap();
-    for host in cluster.node().hosts() {
+    for host in cluster.node().roster.hosts() {
         crate::replication::Machine::checkpoint(host.machine()).await.unwrap();
     }
     note.ask("redacted".to_owned()).await.unwrap();

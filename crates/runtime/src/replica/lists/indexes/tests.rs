@@ -116,27 +116,24 @@ impl Bench {
 #[test]
 fn index_is_unreadable_until_it_is_built_and_an_older_set_is_ignored() {
     let mut bench = Bench::new();
-    let walk = |bench: &Bench| {
-        let visit = |_: &[u8], _: &str, _: u64, _: &State| ControlFlow::Continue(());
-        bench
-            .state
-            .indexes
-            .walk(bench.state.entity_reader(), ("number", "n", "3"), [].as_slice()..[9].as_slice(), 1, visit)
-            .expect("readable")
+    let first = |bench: &Bench| {
+        let rows =
+            bench.state.indexes.scan(&bench.state.overlay, ("number", "n", "3"), [].as_slice()..[9].as_slice(), 1);
+        rows.expect("readable").map(|rows| rows[0].position.clone())
     };
     bench.set(2, &[3]);
     for _ in 0..2 {
-        assert_eq!(walk(&bench), IndexWalk::NotReady);
+        assert_eq!(first(&bench), None);
         bench.restart();
         assert!(bench.step());
     }
     bench.set(1, &[]);
-    assert_eq!(walk(&bench), IndexWalk::Rest(b"\0n:0\0".to_vec()));
+    assert_eq!(first(&bench), Some(b"\0n:0".to_vec()));
     bench.set(3, &[]);
     while bench.step() {}
     bench.restart();
     bench.set(2, &[3]);
-    assert_eq!((walk(&bench), bench.state.indexes.scopes()), (IndexWalk::NotReady, 0));
+    assert_eq!((first(&bench), bench.state.indexes.scopes()), (None, 0));
     bench.assert_rows(&BTreeSet::new());
 }
 

@@ -56,7 +56,7 @@ pub struct ShardHead {
 /// A task's idempotency key contains the cluster, the shard and the number. So a task that was in progress at the backup
 /// keeps its key, and two tasks to which both clusters gave the same number later have different keys.
 ///
-/// An origin that covers no number records the restore itself: see `cluster::backup::lineage`.
+/// An origin that covers no number records the restore itself: see `backup::lineage`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
     /// The last of these numbers here.
