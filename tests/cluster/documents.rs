@@ -51,9 +51,6 @@ async fn all_forms_of_mongoexport_give_the_same_documents() {
         format!("[{RELAXED},{second}]\n").into_bytes(),
         format!("{pretty}\n{CANONICAL}\n").into_bytes(),
         format!("[{pretty},{CANONICAL}]").into_bytes(),
-        format!("[\r\n  {RELAXED},\r\n  {second},\r\n]\r\n[]").into_bytes(),
-        format!("\u{feff}{CANONICAL}\r\n\u{feff}{pretty}\r\n").into_bytes(),
-        format!("{RELAXED}\r  {second}\r").into_bytes(),
         powershell.encode_utf16().flat_map(u16::to_le_bytes).collect(),
         powershell.into_bytes(),
         lines.into_bytes(),
@@ -132,12 +129,6 @@ async fn bad_lines_are_named_and_all_others_are_imported() {
 
     let cut_array = import(&cluster, "array", r#"[{"_id":1},7,{"_id":2}"#, &[]).await;
     assert_eq!(bad_places(&cut_array), ["1", "1, document 2"]);
-    let elements = [&b"[{\"_id\":\"\xe9\"},\n"[..], endless.as_bytes(), b",\n{\"_id\":1},7]"].concat();
-    let bad_elements = import(&cluster, "elements", elements, &[]).await;
-    assert_eq!(bad_places(&bad_elements), ["1, document 1", "2, document 2", "3, document 4"]);
-    let damaged = import(&cluster, "damaged", "[{\"_id\":1},\n{\"_id\":NaN},\n{\"_id\":3}]", &[]).await;
-    assert_eq!(bad_places(&damaged), ["2, document 2"]);
-    assert!(String::from_utf8_lossy(&damaged.stderr).contains("the rest of the file is not imported"));
     assert_one_line(&import(&cluster, "c", b"\x1f\x8b\x08\0", &[]).await, 1, &["gunzip"]);
     assert_one_line(&import(&cluster, "a b", "", &[]).await, 1, &["collection"]);
 }

@@ -90,7 +90,7 @@ impl Line {
     }
 }
 
-pub fn malformed(error: &serde_json::Error) -> String {
+fn malformed(error: &serde_json::Error) -> String {
     let message = error.to_string();
     match (error.is_data(), error.is_eof(), message.rsplit_once(" at line ")) {
         (true, ..) => "is no JSON object".to_owned(),
