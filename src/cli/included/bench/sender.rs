@@ -134,6 +134,7 @@ mod tests {
 
     #[test]
     fn only_a_confirmed_order_is_a_checkout() {
+        assert!(!is_checkout(Workload::Place), "placing does not wait");
         let answer =
             |status, body: &'static [u8]| Response { status, headers: hyper::HeaderMap::new(), body: body.into() };
         let confirmed = br#"{"id":"ord_1","status":"confirmed"}"#;

@@ -82,7 +82,6 @@ pub fn split(input: impl Read, receiver: &mut Receiver<'_>) -> io::Result<()> {
     }
 }
 
-
 impl Splitter {
     fn push(&mut self, byte: u8, receiver: &mut Receiver<'_>) -> io::Result<()> {
         let is_after_return = replace(&mut self.is_after_return, byte == b'\r');
