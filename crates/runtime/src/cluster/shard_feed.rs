@@ -6,6 +6,7 @@ use crate::{
     request::Unavailable,
 };
 use quorate_entity::ShardId;
+use std::pin::pin;
 
 /// The feed of one shard: see [`Cluster::shard_feed`]. Cheap to create and to clone.
 #[derive(Clone)]
@@ -38,7 +39,11 @@ impl ShardFeed {
         options: FeedOptions,
         stop: impl Future<Output = ()>,
     ) -> Result<FeedPage, FeedError> {
-        Feeds(self.cluster.caller().await?).of(self.shard).read_until(cursor, options, stop).await
+        let feeds = Feeds(self.cluster.caller().await?);
+        let pages = feeds.of(self.shard);
+        let node_stopped = self.cluster.node().lifecycle.spawner().stop;
+        let page = node_stopped.run_until_cancelled(pin!(pages.read_until(cursor, options, stop))).await;
+        page.unwrap_or_else(|| Err(Unavailable::ShuttingDown.into()))
     }
 
     /// The cursors that continue one from before a move to more shards, each with its shard. This shard is among them.
