@@ -128,7 +128,6 @@ impl<'a> Restorer<'a> {
         let to_item = |(number, chunk)| Item::Restore { backup, step: Restore::Chunk { number, chunk } };
         let items: Vec<Item> = chunks.iter().cloned().map(to_item).collect();
         let proposed = self.propose_items(&items).await?;
-        drop(items);
         self.0.parts.get_or(ChunkOrder::default).0.send_replace(Some((backup, first.saturating_add(count as u64))));
         outcome_of(proposed, count).await
     }

@@ -225,3 +225,14 @@ async fn a_restore_that_has_begun_and_meets_data_is_given_up_on_all_shards() {
     part.add().await;
     part.cluster.shutdown().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backup_without_room_is_refused_before_it_holds_writes() {
+    let builder = Cluster::in_memory(1).configure(|config| config.node.memory_max = Some(bytesize::ByteSize::gib(2)));
+    let cluster = builder.start().await.expect("starts");
+    let _unread = [cluster.backup().await.expect("room"), cluster.backup().await.expect("room")];
+    let (router, _) = cluster.way().await.expect("it has joined");
+    let probe = Cut { backup: BackupId::random(), ask: CutAsk::Probe };
+    assert_eq!(router.ask_shard(ShardId(0), probe, TIMEOUT).await, Ok(CutAnswer::Full));
+    cluster.shutdown().await;
+}
