@@ -9,7 +9,7 @@ use crate::{
     feed,
     hosted::{self, HostedActors},
     inspection::{effects, entities, gauges, hold},
-    owner::{Owner, Setup, ShardHost, Start},
+    owner::{Owner, Setup, ShardHost, Surroundings},
     replica::transfer::moving::{Access, Chunk},
     resharding::{self, resources},
     routing::{Handler, InCluster, Router, shard_requests},
@@ -65,28 +65,28 @@ pub fn prepare_node(member: &InCluster, services: &Services, storage: &Arc<dyn S
 }
 
 /// Starts a replica, and adds it to the router.
-pub fn start_replica(member: &InCluster, setup: Setup) {
-    let host = ShardHost::start(setup);
+pub fn start_replica(member: &InCluster, setup: Setup, services: Services) {
+    let router = member.router.clone();
+    let others = Arc::new(router.clone());
+    let start = Box::new(move |owner: &Arc<Owner>| start_session(owner, &router, &services));
+    let host = ShardHost::start(setup, Surroundings { others, start });
     member.router.add_host(host.clone());
     host.spawn(comparison::watch(member.clone(), host.clone()));
 }
 
-/// Returns the function that starts the tasks of each session.
-pub fn session_tasks(router: Router, services: Services) -> Start {
-    Box::new(move |owner: &Arc<Owner>| {
-        let session = &owner.session;
-        if session.group_id == GroupId::CATALOG {
-            return owner.start();
-        }
-        resharding::shard::start(owner, &router);
-        if session.access == Access::Open {
-            services.open(owner);
-            HostedActors::start(owner, &router, &services.hosted);
-            owner.start();
-            feed::shard::start(owner);
-            session.spawn(gauges::measure(session.clone()));
-        }
-    })
+fn start_session(owner: &Arc<Owner>, router: &Router, services: &Services) {
+    let session = &owner.session;
+    if session.group_id == GroupId::CATALOG {
+        return owner.start();
+    }
+    resharding::shard::start(owner, router);
+    if session.access == Access::Open {
+        services.open(owner);
+        HostedActors::start(owner, router, &services.hosted);
+        owner.start();
+        feed::shard::start(owner);
+        session.spawn(gauges::measure(session.clone()));
+    }
 }
 
 pub async fn answer_peer(router: &Router, peer: NodeId, body: &[u8]) -> Result<Bytes, String> {

@@ -242,3 +242,18 @@ async fn a_wait_for_a_change_ends_at_an_owner_that_hands_its_shard_over() {
     assert!(matches!(reply, QueryReply::State(_) | QueryReply::NotOwner { .. }), "{reply:?}");
     cluster.shutdown().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stopped_node_is_freed_with_its_last_handle() {
+    let cluster = Cluster::in_memory(1).entity::<Tally>().start().await.expect("starts");
+    cluster.entity::<Tally>("t").ask(1_u64).await.expect("acknowledged");
+    let hosts: Vec<_> = cluster.node().roster.hosts().iter().map(Arc::downgrade).collect();
+    assert!(!hosts.is_empty());
+    cluster.shutdown().await;
+    drop(cluster);
+    let began = Instant::now();
+    while hosts.iter().any(|host| host.strong_count() > 0) {
+        assert!(began.elapsed() < PATIENCE, "something keeps a replica alive");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}

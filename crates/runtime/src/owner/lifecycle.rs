@@ -39,7 +39,6 @@ const END_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Setup {
     pub group: Arc<Group>,
     pub machine: ShardMachine,
-    pub others: Arc<dyn OtherShards>,
     pub options: Arc<Options>,
     /// The limit for large commands, if the node has a `node.memory_max`.
     pub backlog_bytes_max: Option<usize>,
@@ -48,11 +47,16 @@ pub struct Setup {
     pub queues: Queues,
     pub threads: Threads,
     pub spawner: Spawner,
+}
+
+/// The handles that refer to the router. Only a task of the replica holds them, because the router holds the replica.
+pub struct Surroundings {
+    pub others: Arc<dyn OtherShards>,
     pub start: Start,
 }
 
 /// Starts the tasks of a session before it takes commands: those of the higher parts, and [`Owner::start`].
-pub type Start = Box<dyn Fn(&Arc<Owner>) + Send + Sync>;
+type Start = Box<dyn Fn(&Arc<Owner>) + Send + Sync>;
 
 /// Everything that runs for a shard in one session.
 pub struct Owner {
@@ -69,7 +73,12 @@ pub struct Owner {
 }
 
 impl Owner {
-    pub(super) async fn open(setup: &Setup, number: u64, access: Access) -> Result<Arc<Self>, ractor::SpawnErr> {
+    pub(super) async fn open(
+        setup: &Setup,
+        surroundings: &Surroundings,
+        number: u64,
+        access: Access,
+    ) -> Result<Arc<Self>, ractor::SpawnErr> {
         let Setup { group, machine, options, .. } = setup;
         let lost = OwnerLost::default();
         let scheduler = Scheduler::start(lost.clone()).await?;
@@ -92,7 +101,7 @@ impl Owner {
             access,
             group: group.clone(),
             machine: machine.clone(),
-            others: setup.others.clone(),
+            others: surroundings.others.clone(),
             options: options.clone(),
             clock: setup.clock.clone(),
             threads: setup.threads.clone(),
@@ -116,7 +125,7 @@ impl Owner {
             at_close: Mutex::default(),
             finishing: tokio::sync::Mutex::default(),
         });
-        (setup.start)(&owner);
+        (surroundings.start)(&owner);
         Ok(owner)
     }
 

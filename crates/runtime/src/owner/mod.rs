@@ -36,7 +36,7 @@ pub use attached::Attached;
 pub use drain::{DRAIN_MAX, FINISH_MAX, InProgress};
 pub use entities::RETENTION_KEY;
 pub use host::ShardHost;
-pub use lifecycle::{Owner, Setup, Start};
+pub use lifecycle::{Owner, Setup, Surroundings};
 pub use other_shards::OtherShards;
 pub use proposer::Pause;
 pub use session::Session;

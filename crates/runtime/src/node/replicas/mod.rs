@@ -130,16 +130,14 @@ impl Replicas {
         let setup = Setup {
             group: group.clone(),
             machine,
-            others: Arc::new(member.router.clone()),
             backlog_bytes_max: self.config.backlog_bytes_max(shards, &options),
             options,
             clock: self.clock.clone(),
             queues: self.queues.clone(),
             threads: self.lifecycle.threads.clone(),
             spawner: self.lifecycle.spawner(),
-            start: shard::session_tasks(member.router.clone(), self.services.clone()),
         };
-        shard::start_replica(member, setup);
+        shard::start_replica(member, setup, self.services.clone());
         if let Some(founding) = founding.filter(|_| is_new) {
             self.lifecycle.spawn(elect_first_leader(group.clone(), founding.clone(), member.watch_links()));
         }

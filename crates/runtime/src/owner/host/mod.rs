@@ -8,7 +8,7 @@ mod tells;
 
 use super::{
     attached::Attached,
-    lifecycle::{Owner, Setup},
+    lifecycle::{Owner, Setup, Surroundings},
 };
 use crate::{
     probe::{self, Point},
@@ -46,7 +46,7 @@ pub struct ShardHost {
 }
 
 impl ShardHost {
-    pub fn start(mut setup: Setup) -> Arc<Self> {
+    pub fn start(mut setup: Setup, surroundings: Surroundings) -> Arc<Self> {
         setup.spawner.stop = CancellationToken::new();
         let checkpoints = Checkpoints {
             group: setup.group.clone(),
@@ -56,7 +56,7 @@ impl ShardHost {
         };
         let kept_until = Mutex::new(Instant::now());
         let host = Arc::new(Self { setup, parts: Attached::default(), owner: Mutex::default(), kept_until });
-        host.spawn(host.clone().follow_leadership());
+        host.spawn(host.clone().follow_leadership(surroundings));
         host.spawn(checkpoints.run());
         host.spawn(host.clone().run_rebuilds());
         host.spawn(delete_replaced_rows(host.shard(), host.machine().clone()));
@@ -141,7 +141,7 @@ impl ShardHost {
     }
 
     /// Opens a session whenever this node leads, and closes it when the term ends.
-    async fn follow_leadership(self: Arc<Self>) {
+    async fn follow_leadership(self: Arc<Self>, surroundings: Surroundings) {
         let (mut leadership, mut led_term) = (self.group().leadership(), None);
         loop {
             let current = *leadership.borrow_and_update();
@@ -152,7 +152,7 @@ impl ShardHost {
                 tokio::select! {
                     biased;
                     () = self.give_up_when_barred() => {}
-                    () = self.serve(current.term) => {}
+                    () = self.serve(current.term, &surroundings) => {}
                     changed = changed_from(&mut leadership, current) => if !changed { return },
                 }
                 if self.close_session() {
@@ -188,7 +188,7 @@ impl ShardHost {
 
     /// Serves one term. Returns when a session has failed or when a backup is being restored; the caller then opens a
     /// new session.
-    async fn serve(self: &Arc<Self>, term: u64) {
+    async fn serve(self: &Arc<Self>, term: u64, surroundings: &Surroundings) {
         if self.machine().is_barred() {
             return std::future::pending().await;
         }
@@ -200,14 +200,14 @@ impl ShardHost {
         let access = self.machine().access();
         // TELLS-IN-ORDER: the router must place entities as this shard does, for the whole session.
         if let Some(layout) = self.group().id().layout().filter(|_| access == Access::Open)
-            && self.setup.others.layouts().wait_for(|layouts| layouts.serving == layout).await.is_err()
+            && surroundings.others.layouts().wait_for(|layouts| layouts.serving == layout).await.is_err()
         {
             return;
         }
         invariant!(self.machine().progress().borrow().0 >= term, "OWN-TERM-FIRST: no entry of term {term} is applied");
         // A restarted node must not decide with a wrong system clock.
         self.setup.clock.compared().await;
-        match Owner::open(&self.setup, number, access).await {
+        match Owner::open(&self.setup, surroundings, number, access).await {
             Ok(owner) => {
                 let lost = owner.session.lost.clone();
                 tracing::info!(shard = %self.shard(), term, "serving");
