@@ -1,6 +1,9 @@
 //! Builds that differ in what they store. A rollout gives no wrong answer, and a build that would misread is refused.
 
-use super::nodes::{Nodes, until};
+use super::{
+    nodes::{Nodes, until},
+    rollouts::declared,
+};
 use quorate::{entity::codec, prelude::*, testing::assert_stored_readable};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{fmt::Debug, marker::PhantomData, time::Duration};
@@ -212,6 +215,8 @@ async fn replicas_with_an_outdated_state_do_not_outvote_the_right_one() {
         build::<Filled>(builder).app_version("2").accept_misread("meter")
     };
     let mut nodes = Nodes::start(3, build::<Meter>).await;
+    // A build that appears second counts as the successor. The other one would then fold its outdated states again.
+    until("the catalog to have the build", async || declared(nodes.node(0)).await == 3).await;
     nodes.restart(0, filled).await;
     let meter = nodes.node(1).entity::<Meter>("a");
     let added = meter.ask_once_with("first", 10u64, quorate::cluster::AskOptions::default()).await.expect("it adds");
