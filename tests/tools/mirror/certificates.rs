@@ -173,8 +173,6 @@ async fn limits_of_the_root_apply_although_the_bundle_has_the_intermediate_autho
         (2, "\nnameConstraints=critical,permitted;DNS:other.example", whole, Some("certificate")),
         (-1, "", whole, no_root),
         (-1, "", &["other", "top", "middle"], no_root),
-        (2, "", &["middle"], None),
-        (2, "", &["other", "middle"], None),
     ] {
         clients.write("limits", 0o600, format!("{AUTHORITY}{of_root}"));
         let words = format!("x509 -req -in top.csr -days {days} -signkey top.key -extfile limits -out top.crt");
@@ -186,6 +184,10 @@ async fn limits_of_the_root_apply_although_the_bundle_has_the_intermediate_autho
         clients.serve(&["server"]).await;
         clients.check(&[(FULL, refusal)]).await;
     }
+    // Unlike `psql`, the mirror trusts an intermediate authority whose root is not in the file.
+    clients.write("root.crt", 0o644, clients.bundle(&["other", "middle"]));
+    let output = try_once_with(&clients.cluster, &clients.to(FULL), &["--wait", "0s"], &[]).await;
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
 #[tokio::test]
