@@ -428,6 +428,23 @@ async fn a_gateway_whose_certificate_is_not_good_is_sent_nothing() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn joined_files_of_authorities_keep_their_certificates_as_windows_saves_them() {
+    let (first, second) = (Https::new(), Https::new());
+    let marked = |https: &Https| {
+        let pem = std::fs::read_to_string(https.outbound().ca_file.expect("a file")).expect("readable");
+        format!("\u{feff}{}\r\n", pem.trim_end().replace('\n', "\r\n"))
+    };
+    let joined = marked(&first) + &marked(&second);
+    let gateway = open_at(second.listen().await, |_, _| Fault::None);
+    let outbound = first.outbound();
+    for bytes in [joined.encode_utf16().flat_map(u16::to_le_bytes).collect(), joined.into_bytes()] {
+        std::fs::write(outbound.ca_file.as_ref().expect("a file"), bytes).expect("written");
+        let trust = Trust::of(&outbound).expect("two authorities");
+        assert!(matches!(attempt(&gateway, trust).await, Ok(GatewayResponse::Approved { .. })));
+    }
+}
+
 #[tokio::test]
 async fn an_authority_that_cannot_be_read_is_refused_at_the_start() {
     let dir = tempfile::tempdir().expect("a temporary directory");
