@@ -1,8 +1,9 @@
 //! The programming model: [`Entity`], its decisions and effects, and the encoding of its values.
 
 pub use quorate_entity::{
-    ClusterId, Codec, Condition, Context, Decision, Draft, Effect, Entity, EntityKey, InvalidId, NodeId, Place,
-    Published, Retry, Row, ShardId, Task, TaskOutcome, TimedTask, Versioned, Versions, newest_first,
+    ASK_REPLY_BYTES_MAX, ASK_TAG_BYTES_MAX, ASKS_MAX, Asks, ClusterId, Codec, Condition, Context, Decision, Draft,
+    Effect, Entity, EntityKey, InvalidId, NoReply, NodeId, Place, Published, Replies, Retry, Row, ShardId, Task,
+    TaskOutcome, TimedTask, Versioned, Versions, newest_first,
 };
 
 /// Encodes and decodes values, for example in an upcaster.

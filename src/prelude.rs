@@ -17,6 +17,6 @@ pub use crate::{
         Placed, TaskContext, TaskError, TaskQueue, Unavailable,
     },
     config::Config,
-    entity::{Context, Decision, Draft, Effect, Entity, Row, TaskOutcome},
+    entity::{Context, Decision, Draft, Effect, Entity, NoReply, Replies, Row, TaskOutcome},
     testing::World,
 };

@@ -3,8 +3,9 @@
 //! EFFECTS-WITH-EVENTS: an effect is delivered at least once. The receiver records (source, effect number) in the same
 //! log entry as its own events, so each effect is applied once.
 
-use super::{Entity, Retry, Task, TimedTask, Versioned};
+use super::{Asks, Entity, Retry, Task, TimedTask, Versioned};
 use serde::{Deserialize, Serialize};
+use std::borrow::Borrow;
 
 /// One durable effect. Build it with the constructors below.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,6 +65,18 @@ pub enum Effect {
         /// The reason why the task was given up.
         error: String,
     },
+    /// The form of `Ask` in the log: the next `count` effects are tells whose replies come back together.
+    #[doc(hidden)]
+    Gather {
+        /// See [`Asks::tag`].
+        tag: String,
+        /// The `Entity::TYPE` of the receivers.
+        entity_type: String,
+        /// Number of asks.
+        count: u16,
+    },
+    /// Send commands to entities, and give this entity all their replies at once.
+    Ask(Asks),
 }
 
 impl Effect {
@@ -75,6 +88,28 @@ impl Effect {
     pub fn tell<E: Entity>(id: impl Into<String>, command: &E::Command) -> Self {
         let command = encode_command::<E>(command);
         Self::Tell { entity_type: E::TYPE.to_owned(), id: id.into(), command }
+    }
+
+    /// Like [`Effect::tell`], and the reply or the rejection comes back once: [`Entity::replied`] turns it into a command
+    /// to the deciding entity. That entity takes other commands in the meantime.
+    ///
+    /// # Panics
+    /// As [`Effect::tell`].
+    pub fn ask<E: Entity>(tag: impl Into<String>, id: impl Into<String>, command: &E::Command) -> Self {
+        Self::ask_all::<E>(tag, [(id, command)])
+    }
+
+    /// Like [`Effect::ask`], for up to [`ASKS_MAX`](crate::ASKS_MAX) pairs of an id and a command. All receivers are asked
+    /// at once, and [`Entity::replied`] gets their replies together.
+    ///
+    /// # Panics
+    /// As [`Effect::tell`].
+    pub fn ask_all<E: Entity>(
+        tag: impl Into<String>,
+        commands: impl IntoIterator<Item = (impl Into<String>, impl Borrow<E::Command>)>,
+    ) -> Self {
+        let commands = commands.into_iter().map(|(id, command)| (id.into(), encode_command::<E>(command.borrow())));
+        Self::Ask(Asks { tag: tag.into(), entity_type: E::TYPE.to_owned(), commands: commands.collect() })
     }
 
     /// Sends `command` to the deciding entity itself at `at_ms` (milliseconds since the epoch).

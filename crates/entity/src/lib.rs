@@ -16,6 +16,7 @@
 
 #[doc(hidden)]
 pub mod __private;
+mod ask;
 pub mod codec;
 #[doc(hidden)]
 pub mod compare;
@@ -32,6 +33,9 @@ mod task;
 #[doc(hidden)]
 pub mod wire;
 
+#[doc(hidden)]
+pub use ask::AskOutcome;
+pub use ask::{ASK_REPLY_BYTES_MAX, ASK_TAG_BYTES_MAX, ASKS_MAX, Asks, NoReply, Replies};
 pub use codec::{Codec, Versioned};
 pub use condition::{Condition, Versions};
 #[doc(hidden)]
@@ -117,6 +121,12 @@ pub trait Entity: Sized + Send + Sync + 'static {
     /// error; nothing is written to the log.
     fn decide(state: &Self::State, command: Self::Command, context: &Context<'_>) -> Decision<Self>;
 
+    /// Only for Quorate's own types. The owner calls it in place of [`Entity::decide`] while a member cannot store asks.
+    #[doc(hidden)]
+    fn decide_without_asks(state: &Self::State, command: Self::Command, context: &Context<'_>) -> Decision<Self> {
+        Self::decide(state, command, context)
+    }
+
     /// Applies one event to the state. Pure and total: an event is a fact and cannot be refused.
     fn evolve(state: &mut Self::State, event: &Self::Event);
 
@@ -174,6 +184,12 @@ pub trait Entity: Sized + Send + Sync + 'static {
     /// newer build computes a state that passes.
     fn check(_state: &Self::State) -> Result<(), String> {
         Ok(())
+    }
+
+    /// Converts the replies to an [`Effect::ask`] or an [`Effect::ask_all`] into a command to this entity. Pure. `None`
+    /// drops the replies.
+    fn replied(_replies: Replies) -> Option<Self::Command> {
+        None
     }
 
     /// Converts the outcome of a task into a command to this entity. `None` drops the outcome.

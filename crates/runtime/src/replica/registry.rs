@@ -15,7 +15,7 @@ pub use handlers::{RecodePayload, TaskContext, TaskError, TaskFallback, TaskHand
 
 use super::{tap::Tap, task_queue::TaskQueue, transfer::backup::Convert};
 use crate::request::Unavailable;
-use quorate_entity::{Effect, Entity, EntityKey, ShardId, Versioned, codec};
+use quorate_entity::{ASK_TAG_BYTES_MAX, ASKS_MAX, Asks, Effect, Entity, EntityKey, ShardId, Versioned, codec};
 use quorate_net::__private::supervision::{Backoff, guard};
 use serde::de::DeserializeOwned;
 use std::{
@@ -106,11 +106,17 @@ impl Registry {
     /// receiver's node may know the type.
     pub fn check_effect(&self, from: &EntityKey, effect: &Effect) -> Result<(), String> {
         match effect {
-            Effect::Tell { entity_type, id, command } => {
-                let receiver = || format!("a tell to `{entity_type}/{id}`");
-                EntityKey::check_id(id).map_err(|error| format!("{}: {error}", receiver()))?;
-                self.check_command(entity_type, command).map_err(|error| format!("{}: {error}", receiver()))
+            Effect::Tell { entity_type, id, command } => self.check_sent("a tell", entity_type, id, command),
+            Effect::Ask(Asks { tag, .. }) if tag.len() > ASK_TAG_BYTES_MAX => {
+                Err(format!("the tag of an ask has {} bytes; the limit is {ASK_TAG_BYTES_MAX}", tag.len()))
             }
+            Effect::Ask(Asks { tag, commands, .. }) if commands.len() > ASKS_MAX => {
+                Err(format!("the ask `{tag}` has {} receivers; the limit is {ASKS_MAX}", commands.len()))
+            }
+            Effect::Ask(Asks { entity_type, commands, .. }) => {
+                commands.iter().try_for_each(|(id, command)| self.check_sent("an ask", entity_type, id, command))
+            }
+            Effect::Gather { .. } => Err("only an owner can gather replies; use `Effect::ask_all`".to_owned()),
             Effect::Schedule { name, command, .. } => {
                 check_schedule_name(name)?;
                 let checked = self.check_command(&from.entity_type, command);
@@ -139,6 +145,12 @@ impl Registry {
             Unavailable::UnknownCommand { detail } => Unavailable::Invalid { detail },
             other => other,
         }
+    }
+
+    fn check_sent(&self, kind: &str, entity_type: &str, id: &str, command: &Versioned) -> Result<(), String> {
+        let receiver = || format!("{kind} to `{entity_type}/{id}`");
+        EntityKey::check_id(id).map_err(|error| format!("{}: {error}", receiver()))?;
+        self.check_command(entity_type, command).map_err(|error| format!("{}: {error}", receiver()))
     }
 
     fn check_command(&self, entity_type: &str, command: &Versioned) -> Result<(), codec::Error> {

@@ -6,7 +6,7 @@ use crate::{
     request::{PartlyRead, Unavailable},
 };
 use quorate_entity::{
-    __private::RowBuffer, Context, Effect, Row, TaskOutcome, Versioned, codec, compare::Loss, wire::Buffer,
+    __private::RowBuffer, Context, Effect, Replies, Row, TaskOutcome, Versioned, codec, compare::Loss, wire::Buffer,
 };
 use std::any::{Any, TypeId};
 
@@ -95,6 +95,7 @@ pub trait EntityType: Send + Sync + 'static {
     fn follows_from(&self, state: &State, events: &Events) -> bool;
     /// Checks that entities of this type can read a command.
     fn check_command(&self, command: &Versioned) -> Result<(), codec::Error>;
+    fn replied(&self, replies: Replies) -> Result<Option<Versioned>, codec::Error>;
     fn task_finished(&self, outcome: TaskOutcome) -> Result<Option<Versioned>, codec::Error>;
     fn task_discarded(&self, handler: &str, tag: &str) -> Result<Option<Versioned>, codec::Error>;
     fn state_json(&self, stored: &Versioned) -> Result<serde_json::Value, codec::Error>;

@@ -14,7 +14,7 @@ use crate::{
 };
 use quorate_entity::{
     __private::RowBuffer,
-    Context, Decision, Entity, Row, TaskOutcome, Versioned, codec,
+    Context, Decision, Entity, Replies, Row, TaskOutcome, Versioned, codec,
     compare::{self, Loss},
     decode_command, decode_event, encode_command,
     wire::Buffer,
@@ -215,6 +215,10 @@ impl<E: Entity> EntityType for Typed<E> {
 
     fn check_command(&self, command: &Versioned) -> Result<(), codec::Error> {
         coded::<E, _>("decode", || decode_command::<E>(command).map(drop))
+    }
+
+    fn replied(&self, replies: Replies) -> Result<Option<Versioned>, codec::Error> {
+        E::replied(replies).map(|command| encode_command::<E>(&command)).transpose()
     }
 
     fn task_finished(&self, outcome: TaskOutcome) -> Result<Option<Versioned>, codec::Error> {
