@@ -37,6 +37,10 @@ points! {
     CheckpointsAreBehind,
     /// A node refuses a request at once, because more arrive than the cluster can serve.
     RefusedInRush,
+    /// An owner has committed its decision on another shard's ask, and has not sent the reply.
+    AskDecided,
+    /// An owner has all replies to the asks of an entity, which has not decided on them.
+    RepliesGathered,
     /// A leader begins to send a snapshot.
     SendsSnapshot,
     /// A replica stores a chunk of a snapshot.

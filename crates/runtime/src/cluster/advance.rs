@@ -82,14 +82,21 @@ fn backlog(state: &AppliedState, registry: &Registry) -> Backlog {
     let effects = state.outbox.values().filter_map(|outgoing| Some((due_ms(outgoing, registry)?, outgoing)));
     let effect = effects.min_by_key(|(at_ms, _)| *at_ms).map(|(at_ms, outgoing)| match &outgoing.delivery {
         Delivery::Tell { to, .. } => (at_ms, format!("a tell from {} to {to}", outgoing.from)),
+        Delivery::Ask { to, .. } => (at_ms, format!("an ask from {} to {to}", outgoing.from)),
+        Delivery::Gathering(_) => (at_ms, format!("the replies to {}", outgoing.from)),
         Delivery::Task(queued) => (at_ms, format!("the task `{}` of {}", queued.task.handler, outgoing.from)),
     });
     Backlog { added: (state.meta.next_effect, state.meta.next_timer), first: timer.into_iter().chain(effect).min() }
 }
 
-/// The time of an effect's next step. `None` for a task that is done outside the cluster.
+/// The time of an effect's next step. `None` for a task that is done outside the cluster, and for replies that wait for
+/// their asks, which may be dead letters.
 fn due_ms(outgoing: &Outgoing, registry: &Registry) -> Option<u64> {
-    let Delivery::Task(queued) = &outgoing.delivery else { return Some(0) };
+    let queued = match &outgoing.delivery {
+        Delivery::Task(queued) => queued,
+        Delivery::Gathering(gathering) if gathering.missing() > 0 => return None,
+        Delivery::Tell { .. } | Delivery::Ask { .. } | Delivery::Gathering(_) => return Some(0),
+    };
     let handler = &queued.task.handler;
     if registry.handler(handler).is_none() && registry.fallback().is_some() {
         return None;

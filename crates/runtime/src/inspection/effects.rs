@@ -245,7 +245,7 @@ fn waiting_tasks(owner: &Owner, after: u64, limit: usize) -> Vec<TaskStatus> {
     let now_ms = session.clock.now_ms();
     let status = |number: &u64, outgoing: &Outgoing| match &outgoing.delivery {
         Delivery::Task(queued) => Some(task_status(owner, *number, &outgoing.from, queued, now_ms)),
-        Delivery::Tell { .. } => None,
+        Delivery::Tell { .. } | Delivery::Ask { .. } | Delivery::Gathering(_) => None,
     };
     let after = after.saturating_add(1);
     session.machine.look(|state| {
@@ -293,7 +293,11 @@ fn shown_tag(tag: &str) -> String {
 
 fn letter_status(shard: ShardId, number: u64, letter: DeadLetter) -> (DeadLetterStatus, Vec<u8>) {
     let (what, bytes) = match letter.outgoing.delivery {
-        Delivery::Tell { to, command } => (DeadEffect::Tell { to, command_bytes: command.bytes.len() }, command.bytes),
+        Delivery::Tell { to, command } | Delivery::Ask { to, command, .. } => {
+            (DeadEffect::Tell { to, command_bytes: command.bytes.len() }, command.bytes)
+        }
+        // Replies become a command only when their entity decides.
+        Delivery::Gathering(_) => (DeadEffect::Tell { to: letter.outgoing.from.clone(), command_bytes: 0 }, Vec::new()),
         Delivery::Task(QueuedTask { task, attempts, .. }) => {
             let (handler, tag, payload_bytes) = (shorten(task.handler), shown_tag(&task.tag), task.payload.len());
             (DeadEffect::Task { handler, tag, attempts, payload_bytes }, task.payload)

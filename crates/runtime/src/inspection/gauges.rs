@@ -61,7 +61,7 @@ struct TellAges {
 
 impl TellAges {
     fn first_tell(&self, state: &AppliedState) -> Option<u64> {
-        let is_tell = |delivery: &Delivery| matches!(delivery, Delivery::Tell { .. });
+        let is_tell = |delivery: &Delivery| delivery.tell().is_some();
         state.outbox.range(self.from..).find(|(_, outgoing)| is_tell(&outgoing.delivery)).map(|(number, _)| *number)
     }
 

@@ -95,6 +95,11 @@ impl Failures {
         record.pauses.iter().any(|(paused, backoff)| paused.is_none_or(|paused| paused == hash) && backoff.is_pausing())
     }
 
+    /// True if the entity has failed recently.
+    pub fn has(&self, key: &EntityKey) -> bool {
+        self.0.contains_key(key)
+    }
+
     pub fn recent(&mut self, now_ms: u64) -> BTreeMap<EntityKey, Failure> {
         self.0.retain(|_, record| now_ms.saturating_sub(record.last.at_ms) < KEPT_MS);
         self.0.iter().map(|(key, record)| (key.clone(), record.last.clone())).collect()

@@ -3,7 +3,7 @@
 use crate::{
     catalog::{Builds, Layouts},
     features::Feature,
-    request::{CommandReply, CommandRequest, TellBatch, Unavailable},
+    request::{CommandReply, CommandRequest, Settled, TellBatch, Unavailable},
 };
 use futures::future::BoxFuture;
 use quorate_entity::{ClusterId, EntityKey, GroupId, NodeId};
@@ -38,7 +38,6 @@ pub trait OtherShards: Send + Sync {
     /// Sends a command to its entity and waits for the reply, for at most `timeout`.
     fn command(&self, request: CommandRequest, timeout: Duration) -> BoxFuture<'_, CommandReply>;
 
-    /// Sends tells to their receivers once. Returns for each lane the number of leading tells that are known to be settled
-    /// within `timeout`; nothing after a failure.
-    fn tells(&self, batch: TellBatch, timeout: Duration) -> BoxFuture<'_, Vec<usize>>;
+    /// Sends tells to their receivers once. Returns those that are known to be settled within `timeout`.
+    fn tells(&self, batch: TellBatch, timeout: Duration) -> BoxFuture<'_, Settled>;
 }

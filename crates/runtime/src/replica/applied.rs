@@ -7,6 +7,7 @@
 //! the item and the state, so all replicas end up with the same state.
 
 mod answers;
+mod changes;
 pub mod dead_letters;
 mod effects;
 mod entities;
@@ -27,7 +28,7 @@ pub use entities::{
     Entity, EntityCache, EntityReader, EntityRecord, EntityWriter, EventRecord, Rebuild, changed_at_ms, without_state,
 };
 pub use inspector::ListedId;
-pub use outbox::{Delivery, Outgoing, QueuedTask};
+pub use outbox::{Delivery, Gathering, Outgoing, QueuedTask};
 pub use rejected_tells::RejectedTell;
 pub use timers::Timer;
 

@@ -24,7 +24,7 @@ use crate::{
     request::{CausalChain, Cause},
 };
 use bytes::Bytes;
-use quorate_entity::{Effect, EntityKey, Versioned, codec, wire};
+use quorate_entity::{AskOutcome, Effect, EntityKey, Versioned, codec, wire};
 use serde::{Deserialize, Serialize};
 
 /// One change of a shard's state.
@@ -129,6 +129,10 @@ pub enum Item {
         change: Change,
         tell: super::applied::RejectedTell,
     },
+    /// A change and its consequences within the shard. All take effect, or none. It needs the feature `Asks`.
+    Changes(Vec<Change>),
+    /// Moves the outcomes of these asks to their gatherings, and removes the asks from the outbox.
+    Replies(Vec<(u64, AskOutcome)>),
 }
 
 impl Item {
@@ -136,12 +140,21 @@ impl Item {
     /// as soon as it proposes it.
     pub fn effect_numbers(&self) -> u64 {
         match self {
-            Self::Change(change) => change.effect_numbers(),
+            Self::Change(_) | Self::Changes(_) => self.changes().iter().map(Change::effect_numbers).sum(),
             Self::RetryDeadLetter { .. }
             | Self::DiscardDeadLetter { .. }
             | Self::TimerToOutbox { .. }
             | Self::TimerGivenUp { .. } => 1,
             _ => 0,
+        }
+    }
+
+    /// The decisions in the item.
+    pub fn changes(&self) -> &[Change] {
+        match self {
+            Self::Change(change) | Self::RejectedTell { change, .. } => std::slice::from_ref(change),
+            Self::Changes(changes) => changes,
+            _ => &[],
         }
     }
 
@@ -302,6 +315,14 @@ pub fn encode_change(change: &Change<EncodedEvents>) -> Result<wire::Buffer, cod
     wire::encode_in_buffer("log item", &(borrowed::CHANGE_TAG, change))
 }
 
+/// Returns the bytes of an [`Item::Changes`], from those of up to 250 [`Item::Change`]s.
+pub fn join_changes<'a>(changes: impl ExactSizeIterator<Item = &'a [u8]> + Clone) -> Vec<u8> {
+    let mut item = Vec::with_capacity(2 + changes.clone().map(<[u8]>::len).sum::<usize>());
+    item.extend([borrowed::CHANGES_TAG, changes.len() as u8]);
+    changes.for_each(|change| item.extend_from_slice(&change[1..]));
+    item
+}
+
 pub fn decode(item: &[u8]) -> Result<Item, codec::Error> {
     wire::decode("log item", item)
 }
@@ -404,6 +425,23 @@ mod tests {
             let torn = unpack(&bytes[..cut]);
             assert!(torn.is_err() || torn.unwrap().1.len() < items.len(), "cut at {cut}");
         }
+    }
+
+    #[test]
+    fn joined_changes_have_the_bytes_of_their_item() {
+        let change = |effect| Change {
+            key: EntityKey::new("order", "a").unwrap(),
+            base_version: 3,
+            at_ms: 9,
+            events: vec![Versioned { version: 1, bytes: vec![7] }],
+            effects: vec![Effect::Erase],
+            cause: Cause::SameItem { effect, ask: None },
+            chain: CausalChain::default(),
+            answer: None,
+        };
+        let changes: Vec<_> = (0..16).map(change).collect();
+        let single: Vec<_> = changes.iter().map(|change| encode(&Item::Change(change.clone())).unwrap()).collect();
+        assert_eq!(join_changes(single.iter().map(Vec::as_slice)), encode(&Item::Changes(changes)).unwrap());
     }
 
     #[test]

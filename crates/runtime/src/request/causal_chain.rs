@@ -35,10 +35,24 @@ impl CausalChain {
         Self { root, length: self.length.saturating_add(1) }
     }
 
+    /// The chain of a command that is decided in the log item of its cause. The item's `root` is not known until then.
+    #[must_use]
+    pub fn with_root_of_item(self, root: u32) -> Self {
+        if self.root == 0 && self.length > 0 { Self { root, ..self } } else { self }
+    }
+
     /// The chain of an effect that takes place at `at_ms`.
     #[must_use]
     pub fn until(self, at_ms: u64, now_ms: u64) -> Self {
         if at_ms >= now_ms.saturating_add(PAUSE_MIN_MS) { Self::default() } else { self }
+    }
+
+    /// The error says why an effect with this chain is given up: a chain without an end is a defect of the entities.
+    pub fn check_length(self, max: u32) -> Result<(), String> {
+        if self.length > max {
+            return Err(format!("it follows {max} effects in a row that one command has led to (`shard.chain_max`)"));
+        }
+        Ok(())
     }
 
     /// The chain for the consequences of a task's end.

@@ -2,7 +2,7 @@
 
 use super::causal_chain::CausalChain;
 use crate::request::{Consistency, Idempotency, Receipt, Unavailable};
-use quorate_entity::{EntityKey, GroupId, NodeId, Versioned, codec::VALUE_BYTES_MAX};
+use quorate_entity::{AskOutcome, EntityKey, GroupId, NodeId, Versioned, codec::VALUE_BYTES_MAX};
 use quorate_telemetry::Traceparent;
 use serde::{Deserialize, Serialize};
 
@@ -54,6 +54,42 @@ pub enum Cause {
         number: u64,
         dead: Option<String>,
     },
+    /// Like `Effect`, for an ask. The receiver sets the outcome when it decides.
+    Ask {
+        source: GroupId,
+        number: u64,
+        done_below: u64,
+        outcome: AskOutcome,
+    },
+    /// The replies of a gathering in this shard's outbox. The gathering has stored them all, except those to the `remote`
+    /// asks that are still in the outbox.
+    Replies {
+        number: u64,
+        remote: Vec<u64>,
+    },
+    /// The effect with this index among those of the same log item. An ask has its index in its gathering, and its outcome.
+    SameItem {
+        effect: u32,
+        ask: Option<(u16, AskOutcome)>,
+    },
+}
+
+impl Cause {
+    /// The source shard and the number of a tell or an ask.
+    pub fn effect(&self) -> Option<(GroupId, u64)> {
+        match *self {
+            Self::Effect { source, number, .. } | Self::Ask { source, number, .. } => Some((source, number)),
+            _ => None,
+        }
+    }
+
+    /// The outcome of an ask.
+    pub fn outcome_mut(&mut self) -> Option<&mut AskOutcome> {
+        match self {
+            Self::Ask { outcome, .. } | Self::SameItem { ask: Some((_, outcome)), .. } => Some(outcome),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -103,6 +139,24 @@ impl CommandReply {
     /// True if the tell with this reply needs no further delivery.
     pub(crate) fn settles_tell(&self) -> bool {
         matches!(self, Self::Done { .. } | Self::Rejected(_) | Self::Duplicate)
+    }
+
+    /// The reply to a cause that has taken effect before. An ask has its stored outcome.
+    pub(crate) fn repeated(stored: Option<AskOutcome>) -> Self {
+        match stored {
+            Some(AskOutcome::Replied(reply)) => Self::Done { reply, version: 0, replayed: true, receipt: None },
+            Some(AskOutcome::Rejected(reason)) => Self::Rejected(reason),
+            Some(AskOutcome::Lost) | None => Self::Duplicate,
+        }
+    }
+
+    /// The outcome of an ask that is settled with this reply.
+    pub(crate) fn into_outcome(self) -> AskOutcome {
+        match self {
+            Self::Done { reply, .. } => AskOutcome::Replied(reply),
+            Self::Rejected(reason) => AskOutcome::Rejected(reason),
+            _ => AskOutcome::Lost,
+        }
     }
 }
 

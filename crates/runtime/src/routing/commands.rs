@@ -16,7 +16,7 @@ use crate::{
     owner::ShardHost,
     replication::Service,
     request::{
-        Cause, CommandReply, CommandRequest, TellBatch, Unavailable,
+        Cause, CommandReply, CommandRequest, Settled, TellBatch, Unavailable,
         settle::{SettleReply, SettleRequest, ToldRequest},
     },
 };
@@ -32,6 +32,8 @@ use tokio::time::{Instant, timeout_at};
 const BATCH: u8 = 0;
 const SETTLE: u8 = 1;
 const TOLD: u8 = 2;
+/// A batch with asks. It needs `Feature::Asks`.
+const ASKS: u8 = 3;
 
 impl Router {
     /// Sends a command to its owner. Tries for `timeout`, or until a switch to more shards is over.
@@ -174,13 +176,18 @@ impl Router {
         self.send(node, service, &forwarding::Suffixed { request, suffix: Some(left_ms) }, deadline).await
     }
 
-    /// Returns for each lane the number of leading tells that are known to be settled; nothing after a failure.
-    pub(super) async fn send_tells(&self, batch: TellBatch, timeout: Duration) -> Vec<usize> {
+    pub(super) async fn send_tells(&self, batch: TellBatch, timeout: Duration) -> Settled {
         let deadline = Instant::now() + timeout;
         match self.target(batch.target, 0) {
             Target::Here(host) => Box::pin(timeout_at(deadline, host.tells(batch))).await.unwrap_or_default(),
-            Target::Node(node) => self.send(node, Service::Tells, &(BATCH, &batch), deadline).await.unwrap_or_default(),
-            Target::Nobody => Vec::new(),
+            Target::Node(node) => match batch.asks() {
+                asks if asks.is_empty() => {
+                    let counts = self.send(node, Service::Tells, &(BATCH, &batch), deadline).await.unwrap_or_default();
+                    Settled { counts, outcomes: Vec::new() }
+                }
+                asks => self.send(node, Service::Tells, &(ASKS, &batch, asks), deadline).await.unwrap_or_default(),
+            },
+            Target::Nobody => Settled::default(),
         }
     }
 
@@ -239,6 +246,7 @@ impl Router {
         // The futures differ much in size.
         Ok(match body.first() {
             Some(&BATCH) => Box::pin(async move { sent(self.handle_batch(&body[1..]).await) }),
+            Some(&ASKS) => Box::pin(async move { sent(self.handle_asks(&body[1..]).await) }),
             Some(&SETTLE) => Box::pin(async move { sent(self.handle_settle(&body[1..]).await) }),
             Some(&TOLD) => Box::pin(async move { sent(self.handle_told(&body[1..]).await) }),
             _ => return Err("an unknown request about tells".into()),
@@ -246,12 +254,21 @@ impl Router {
     }
 
     async fn handle_batch(&self, request: &[u8]) -> Result<Vec<u8>, codec::Error> {
-        let batch: TellBatch = wire::decode("request", request)?;
-        let settled = match self.host(batch.target) {
+        let batch = wire::decode("request", request)?;
+        wire::encode("reply", &self.take_batch(batch).await.counts)
+    }
+
+    async fn handle_asks(&self, request: &[u8]) -> Result<Vec<u8>, codec::Error> {
+        let (mut batch, asks): (TellBatch, Vec<usize>) = wire::decode("request", request)?;
+        batch.mark_asks(&asks);
+        wire::encode("reply", &self.take_batch(batch).await)
+    }
+
+    async fn take_batch(&self, batch: TellBatch) -> Settled {
+        match self.host(batch.target) {
             Some(host) => host.tells(batch).await,
-            None => Vec::new(),
-        };
-        wire::encode("reply", &settled)
+            None => Settled::default(),
+        }
     }
 
     async fn handle_settle(&self, request: &[u8]) -> Result<Vec<u8>, codec::Error> {

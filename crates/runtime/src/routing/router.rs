@@ -8,7 +8,7 @@ use crate::{
     owner::{Attached, OtherShards, ShardHost},
     replica::Registry,
     replication::{PeerClient, Service},
-    request::{CommandReply, CommandRequest, Consistency, TellBatch, Unavailable},
+    request::{CommandReply, CommandRequest, Consistency, Settled, TellBatch, Unavailable},
 };
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
@@ -422,7 +422,7 @@ impl OtherShards for Router {
         self.command(request, timeout)
     }
 
-    fn tells(&self, batch: TellBatch, timeout: Duration) -> BoxFuture<'_, Vec<usize>> {
+    fn tells(&self, batch: TellBatch, timeout: Duration) -> BoxFuture<'_, Settled> {
         Box::pin(self.send_tells(batch, timeout))
     }
 }

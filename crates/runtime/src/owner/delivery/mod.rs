@@ -3,6 +3,7 @@
 //! ```text
 //! outbox ─▶ tell ─▶ lane of its pair ─▶ turns ─▶ delivery ─▶ pipeline here, or batch to another shard
 //!        ─▶ task ────────────────────▶ turns ─▶ tasks
+//!        ─▶ gathering ◀─ the outcomes of its asks, which travel as tells
 //! ```
 //!
 //! EFFECTS-WITH-EVENTS: an effect stays in the outbox until it is in its receiver's log. It may be sent more than once;
@@ -15,13 +16,14 @@
 mod tells;
 
 use super::{
-    entities::Entities,
-    jobs::Jobs,
+    entities::{Entities, send_replies},
+    jobs::{self, Jobs},
     outbox::{DONE_MAX, Outbox, Pair, Permit, Turn},
     session::Session,
     unreadable::UnreadCommands,
 };
 use crate::replica::{applied::Delivery, entry::Item};
+use futures::future::join_all;
 use std::{sync::Arc, time::Duration};
 use tells::{Deliveries, Sender};
 
@@ -30,6 +32,8 @@ const STEP: usize = 256;
 /// Time for which deliveries are collected before they are recorded. Nothing waits for the record. If it is lost, the
 /// effects are sent again and recognised.
 const NOTE_AFTER: Duration = Duration::from_millis(200);
+/// Interval between searches for replies that must be sent again.
+const SWEEP_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Reads the outbox, and returns the task that delivers it. Call it before the session takes commands, or their tells
 /// could overtake those of earlier sessions.
@@ -45,6 +49,7 @@ pub fn run(
     async move {
         let Sender { session, outbox, .. } = &*sender;
         session.spawn(note_deliveries(session.clone(), outbox.clone()));
+        session.spawn(sweep_gatherings(sender.entities.clone()));
         let mut deliveries = Deliveries::default();
         loop {
             let first = next(&sender, &mut seen).await;
@@ -89,20 +94,21 @@ async fn next(sender: &Sender, seen: &mut u64) -> (u64, Turn) {
 
 /// Adds the effects after `seen` to the lanes and the turns. Returns `true` if there may be more.
 fn read_new(sender: &Sender, seen: &mut u64) -> bool {
-    let Outbox { turns, lanes, senders, .. } = &*sender.outbox;
+    let Outbox { turns, lanes, senders, gatherings, .. } = &*sender.outbox;
     sender.session.machine.look(|state| {
         let mut senders = senders.lock();
         let mut count = 0;
         for (&number, outgoing) in state.outbox.range(*seen + 1..).take(STEP) {
             let chain = outgoing.chain;
             match &outgoing.delivery {
-                Delivery::Tell { to, .. } => {
+                Delivery::Tell { to, .. } | Delivery::Ask { to, .. } => {
                     if !senders.contains(&outgoing.from.entity_type) {
                         senders.push(outgoing.from.entity_type.clone());
                     }
                     lanes.add_committed(&Pair { from: outgoing.from.clone(), to: to.clone() }, number, chain);
                 }
                 Delivery::Task(_) => turns.add(number, chain.root),
+                Delivery::Gathering(stored) => gatherings.open(number, &outgoing.from, chain, || stored.clone()),
             }
             *seen = number;
             count += 1;
@@ -111,7 +117,24 @@ fn read_new(sender: &Sender, seen: &mut u64) -> bool {
     })
 }
 
-/// Removes delivered effects from the outbox, many at a time.
+/// Sends the replies that no ask's end has sent, or that their entity has not taken.
+async fn sweep_gatherings(entities: Arc<Entities>) {
+    let (session, gatherings) = (&entities.session, &entities.outbox.gatherings);
+    loop {
+        gatherings.until_open().await;
+        let swept = session.machine.look(|state| gatherings.sweep(state, &session.options));
+        swept.to_send.into_iter().for_each(|gathered| send_replies(&entities, gathered));
+        let give_up = async |(number, why)| {
+            jobs::give_up(session, number, why).await;
+            jobs::count_given_up("tell", "");
+        };
+        join_all(swept.to_give_up.into_iter().map(give_up)).await;
+        tokio::time::sleep(SWEEP_INTERVAL).await;
+    }
+}
+
+/// Removes delivered effects from the outbox, many at a time. An ask is still there if others of its gathering are slow. Its
+/// outcome is then stored, so that it does not hold back the watermark.
 async fn note_deliveries(session: Arc<Session>, outbox: Arc<Outbox>) {
     let mut delivered = outbox.delivered.lock().await;
     let mut numbers = Vec::with_capacity(DONE_MAX);
@@ -125,13 +148,19 @@ async fn note_deliveries(session: Arc<Session>, outbox: Arc<Outbox>) {
             let room = DONE_MAX - numbers.len();
             numbers.extend(std::iter::from_fn(|| delivered.try_recv().ok()).take(room));
         }
-        // The item of a consequence in this shard has removed its effect.
-        let left = session.machine.look(|state| {
-            numbers.iter().copied().filter(|number| state.outbox.contains_key(number)).collect::<Vec<_>>()
+        let (mut left, mut outcomes) = (Vec::new(), Vec::new());
+        session.machine.look(|state| {
+            // The item of a consequence in this shard has removed its effect.
+            for (&number, outgoing) in numbers.iter().filter_map(|number| state.outbox.get_key_value(number)) {
+                match outgoing.delivery.ask_place() {
+                    None => left.push(number),
+                    Some(place) => outcomes.extend(outbox.gatherings.outcome(place).map(|outcome| (number, outcome))),
+                }
+            }
         });
-        if !left.is_empty() {
-            session.submitter.upkeep(&Item::EffectsDone(left)).await;
-        }
+        let done = (!left.is_empty()).then_some(Item::EffectsDone(left));
+        let items = [done, (!outcomes.is_empty()).then_some(Item::Replies(outcomes))];
+        join_all(items.iter().flatten().map(|item| session.submitter.upkeep(item))).await;
         numbers.clear();
     }
 }

@@ -5,18 +5,15 @@
 
 use crate::{
     owner::{
-        entities::{Entities, send_local_tell},
+        entities::{Entities, answer_ask, send_local_tell},
         jobs,
         outbox::{COMMAND_BYTES_MAX, Numbers, Outbox, Pair, Permit, TELLS_MAX},
         retry_limit::refusal,
         session::Session,
         unreadable::{UnreadCommands, UnreadablePart},
     },
-    replica::{
-        applied::{Delivery, Outgoing},
-        entry::Item,
-    },
-    request::{BatchLane, CommandReply, Tell, TellBatch, Tells, Unavailable},
+    replica::{applied::Outgoing, entry::Item},
+    request::{AskPlace, BatchLane, CommandReply, Settled, Tell, TellBatch, Tells, Unavailable},
 };
 use quorate_entity::{__private::backoff, GroupId};
 use quorate_telemetry::Traceparent;
@@ -92,13 +89,22 @@ impl Deliveries {
 
 impl Batch {
     async fn deliver(mut self, sender: Arc<Sender>, target: GroupId) {
+        let tells = self.fronts.iter().flat_map(|front| &front.tells);
+        let places: SmallVec<Option<AskPlace>, 4> = tells.map(|tell| tell.ask).collect();
         let lane = |front: &mut Front| BatchLane { to: front.pair.to.clone(), tells: std::mem::take(&mut front.tells) };
         let lanes = self.fronts.iter_mut().map(lane).collect();
         let batch =
             TellBatch { target, source: sender.session.group_id, done_below: done_below(&sender.session), lanes };
-        let mut settled = sender.session.others.tells(batch, ATTEMPT_TIMEOUT).await.into_iter();
+        let Settled { counts, outcomes } = sender.session.others.tells(batch, ATTEMPT_TIMEOUT).await;
+        let (mut counts, mut outcomes, mut places) = (counts.into_iter(), outcomes.into_iter(), &places[..]);
         for mut front in self.fronts {
-            match settled.next().unwrap_or(0).min(front.permits.len()) {
+            let count = counts.next().unwrap_or(0).min(front.permits.len());
+            let asks = places[..count].iter().zip(&front.numbers).filter_map(|(place, number)| place.zip(Some(*number)));
+            for ((place, number), outcome) in asks.zip(&mut outcomes) {
+                answer_ask(&sender.entities, place, outcome, Some(number));
+            }
+            places = &places[front.permits.len()..];
+            match count {
                 0 => {
                     (front.tells, front.permits) = read(&sender, &front.numbers[..1], front.permits.into_iter().next());
                     sender.session.spawn(front.deliver(sender.clone()));
@@ -142,17 +148,15 @@ fn read(sender: &Sender, numbers: &[u64], mut first_permit: Option<Permit>) -> (
     let (mut tells, mut bytes, mut permits) = (Tells::with_capacity(numbers.len()), 0, Permits::new());
     sender.session.machine.look(|state| {
         for &number in numbers {
-            let Some(Outgoing { delivery: Delivery::Tell { command, .. }, chain, .. }) = state.outbox.get(&number)
-            else {
-                break;
-            };
+            let Some(Outgoing { delivery, chain, .. }) = state.outbox.get(&number) else { break };
+            let Some((_, command)) = delivery.tell() else { break };
             bytes += command.bytes.len();
             if !tells.is_empty() && (bytes > COMMAND_BYTES_MAX || chain.length > sender.session.options.chain_max) {
                 break;
             }
             let Some(permit) = first_permit.take().or_else(|| sender.outbox.try_permit(chain.root)) else { break };
             let traceparent = sender.outbox.traces.get(number);
-            tells.push(Tell { number, command: command.clone(), chain: *chain, traceparent });
+            tells.push(Tell { number, command: command.clone(), chain: *chain, traceparent, ask: delivery.ask_place() });
             permits.push(permit);
         }
     });
@@ -162,11 +166,9 @@ fn read(sender: &Sender, numbers: &[u64], mut first_permit: Option<Permit>) -> (
 /// Returns the number of settled tells; `None` if the session is ending, and later tells must not be sent.
 async fn deliver(sender: &Arc<Sender>, pair: &Pair, mut tells: Vec<(Tell, Permit)>) -> Option<usize> {
     let Some((number, chain)) = tells.first().map(|(tell, _)| (tell.number, tell.chain)) else { return Some(1) };
-    let chain_max = sender.session.options.chain_max;
-    if chain.length > chain_max {
-        // BOUNDED-CAUSES: a chain of effects without an end is a defect of the entities.
+    // BOUNDED-CAUSES
+    if let Err(why) = chain.check_length(sender.session.options.chain_max) {
         drop(tells);
-        let why = format!("it follows {chain_max} effects in a row that one command has led to (`shard.chain_max`)");
         return give_up(&sender.session, number, why).await.then_some(1);
     }
     if sender.session.others.group_of(&pair.to) == Some(sender.session.group_id)
@@ -194,6 +196,14 @@ async fn deliver_alone(sender: &Sender, pair: &Pair, tell: Tell, permit: Permit)
         }
         let request = tell.clone().into_request(pair.to.clone(), sender.session.group_id, done_below(&sender.session));
         let reply = sender.session.others.command(request, ATTEMPT_TIMEOUT).await;
+        if let Some(place) = tell.ask.filter(|_| reply.settles_tell()) {
+            let is_remote = sender.session.others.group_of(&pair.to) != Some(sender.session.group_id);
+            // The gathering has stored the outcome of an ask within the shard that took effect before.
+            if is_remote || !matches!(reply, CommandReply::Duplicate) {
+                answer_ask(&sender.entities, place, reply.into_outcome(), is_remote.then_some(number));
+            }
+            return true;
+        }
         match &reply {
             CommandReply::Done { .. } | CommandReply::Duplicate => return true,
             CommandReply::Rejected(_) => {

@@ -5,9 +5,12 @@
 //! an uncommitted result: the proposer sends a reply, also a rejection, only after everything that it was decided on is
 //! committed.
 
+mod consequences;
 mod next_state;
 
-use super::{Entities, local_tells, rollout};
+pub use consequences::Proposed;
+
+use super::{Entities, answer_ask, local_tells, rollout};
 use crate::{
     features::Feature,
     owner::{
@@ -25,10 +28,11 @@ use crate::{
         },
     },
     replication::Capacity,
-    request::{Cause, CommandReply, CommandRequest, Idempotency, Unavailable},
+    request::{CausalChain, Cause, CommandReply, CommandRequest, Idempotency, Unavailable},
 };
+use consequences::{CHANGE_BYTES_MAX, Consequences};
 use next_state::StateSize;
-use quorate_entity::{Condition, Context, Effect, EntityKey, codec, version_floor_after_erasure};
+use quorate_entity::{AskOutcome, Asks, Condition, Context, Effect, EntityKey, codec, version_floor_after_erasure, wire};
 use quorate_net::__private::supervision::guard;
 use quorate_telemetry::Traceparent;
 use std::sync::Arc;
@@ -83,22 +87,26 @@ enum Step {
     Now(CommandReply),
     /// Answer when all earlier changes are committed.
     AfterPending(CommandReply),
-    Propose {
-        item: Encoded,
-        /// The effects of the item.
-        effects: Vec<Effect>,
-        pending_reply: PendingReply,
-        marks: Marks,
-    },
+    Propose(Proposal),
+}
+
+struct Proposal {
+    item: Encoded,
+    /// The effects of the item.
+    effects: Vec<Effect>,
+    pending_reply: PendingReply,
+    marks: Marks,
+    /// The outcome, if the command is an ask.
+    outcome: Option<AskOutcome>,
 }
 
 impl Step {
     /// Size of the item and the reply that wait for a commit.
     fn bytes(&self) -> usize {
         match self {
-            Self::Propose {
+            Self::Propose(Proposal {
                 item, pending_reply: PendingReply::Done(reply) | PendingReply::Rejected(reply), ..
-            } => item.item.len() + reply.len(),
+            }) => item.item.len() + reply.len(),
             Self::AfterPending(CommandReply::Done { reply, .. }) => reply.len(),
             Self::AfterPending(_) | Self::Now(_) => 0,
         }
@@ -107,13 +115,14 @@ impl Step {
 
 impl EntityActor {
     /// Handles one command. Starts the actor first if there is none. After an error the actor is gone, because a panic
-    /// may have left its state half changed. `may_have_woken` is false if the caller has woken no task since it last waited.
+    /// may have left its state half changed. It is also gone if it has failed on a consequence of the command.
+    /// `may_have_woken` is false if the caller has woken no task since it last waited.
     pub async fn run(
         actor: Option<Box<Self>>,
         entities: &Arc<Entities>,
         delivery: Delivery,
         may_have_woken: bool,
-    ) -> Result<Box<Self>, Crash> {
+    ) -> Result<Option<Box<Self>>, Crash> {
         let session = &*entities.session;
         let Delivery { mut request, sender, ticket } = delivery;
         let (key, chain, cause) = (request.key.clone(), request.chain, request.traceparent);
@@ -145,7 +154,7 @@ impl EntityActor {
             })
         });
         drop(call);
-        let mut answer = Answer { sender, commit: Span::none(), _ticket: ticket, room: None };
+        let mut answer = Answer { sender, commit: Span::none(), _ticket: ticket, room: None, consequences: Default::default() };
         let (actor, step) = match decided.unwrap_or_else(|panic| Err(format!("panic: {}", panic.message))) {
             Ok(decided) => decided,
             Err(error) => {
@@ -160,17 +169,46 @@ impl EntityActor {
         match step {
             Step::Now(now) => answer.send(now),
             Step::AfterPending(then) => session.submitter.barrier(answer, then).await,
-            Step::Propose { item, effects, pending_reply, marks } => {
+            Step::Propose(proposal) => {
                 answer.commit = tracing::debug_span!(parent: &span, "commit");
-                if let Some(last_effect) = session.submitter.propose(item, answer, pending_reply, marks).await {
-                    if let Some(trace) = trace {
-                        entities.outbox.traces.add(last_effect, effects.len(), trace);
-                    }
-                    local_tells::deliver(entities, &key, last_effect, chain, trace, effects);
-                }
+                return Ok(actor.propose(entities, proposal, answer, chain, trace).await);
             }
         }
-        Ok(actor)
+        Ok(Some(actor))
+    }
+
+    /// Proposes a change with its consequences, and passes on the other effects within the shard.
+    async fn propose(
+        self: Box<Self>,
+        entities: &Arc<Entities>,
+        Proposal { item, effects, pending_reply, marks, outcome }: Proposal,
+        mut answer: Answer,
+        chain: CausalChain,
+        trace: Option<Traceparent>,
+    ) -> Option<Box<Self>> {
+        let session = &entities.session;
+        let local_ask = if let Sender::Outbox(tell) = &answer.sender { tell.ask.zip(outcome) } else { None };
+        // Each command of a recorded trace has its own span.
+        let is_traced = trace.is_some_and(|trace| trace.sampled) && tracing::span_enabled!(tracing::Level::DEBUG);
+        let may_join = !effects.is_empty() && !is_traced && session.others.supports(Feature::Asks);
+        let first = Proposed { from: self.key.clone(), chain, effects };
+        let mut all = Consequences::new(entities, self, first, item);
+        if may_join {
+            all.decide().await;
+        }
+        let (item, tickets, more_marks) = all.take_item();
+        answer.consequences = (tickets, more_marks);
+        let effect_numbers = item.effect_numbers as usize;
+        if let Some(last_effect) = session.submitter.propose(item, answer, pending_reply, marks).await {
+            if let Some(trace) = trace {
+                entities.outbox.traces.add(last_effect, effect_numbers, trace);
+            }
+            local_tells::deliver(entities, last_effect, all.changes.drain(..), &all.decided, trace);
+            if let Some((place, outcome)) = local_ask {
+                answer_ask(entities, place, outcome, None);
+            }
+        }
+        all.finish()
     }
 
     pub fn has_events(&self) -> bool {
@@ -254,6 +292,14 @@ impl EntityActor {
         if self.session().machine.is_stopped(&self.key) {
             return Err(Unavailable::Stopped { key: self.key.to_string() });
         }
+        if matches!(request.cause, Cause::Replies { .. }) {
+            let replies = wire::decode("replies", &request.command.bytes);
+            let command = replies.and_then(|replies| self.entity_type.replied(replies));
+            let Some(command) = command.map_err(|error| self.invalid_decision(error.to_string()))? else {
+                return self.settle(request, None);
+            };
+            request.command = command;
+        }
         if !self.entity_type.is_built_in()
             && let Some(reply) = rollout::objection(self.session(), self.entities.began, &*self.entity_type, request)
         {
@@ -268,7 +314,11 @@ impl EntityActor {
         }
         let version = if self.entity_type.skips_undone_versions() { self.next_base() } else { self.version };
         let context = Context { id: &self.key.id, version, now_ms, random: rand::random() };
-        match self.entity_type.decide(&self.state, &request.command, &context)? {
+        let may_ask = self.session().others.supports(Feature::Asks);
+        match self.entity_type.decide(&self.state, &request.command, &context, may_ask)? {
+            Decided::Accept(Accepted { effects, .. }) if !may_ask && effects.iter().any(is_ask) => {
+                Err(Unavailable::owner_too_old(&self.key, "it asks other entities, which needs the new version on all nodes"))
+            }
             Decided::Reject(reason) => self.reject(request, now_ms, reason),
             Decided::Accept(Accepted { events, effects, reply, .. })
                 if events.is_empty()
@@ -325,8 +375,10 @@ impl EntityActor {
         {
             return Ok(Some(CommandReply::TryAgain));
         }
-        if request.cause != Cause::Client && self.session().machine.look(|state| state.is_settled(&request.cause))? {
-            return Ok(Some(CommandReply::Duplicate));
+        if !matches!(request.cause, Cause::Client | Cause::SameItem { .. })
+            && let Some(repeated) = self.entities.reply_if_settled(&request.cause)?
+        {
+            return Ok(Some(repeated));
         }
         let Some(idempotency) = &request.idempotency else { return Ok(None) };
         let Some(first) = self.session().machine.answer(&self.key, &idempotency.key)? else { return Ok(None) };
@@ -359,7 +411,11 @@ impl EntityActor {
         }
         let (key, registry) = (self.key.clone(), self.session().machine.registry());
         let checked = effects.iter().try_for_each(|effect| registry.check_effect(&key, effect));
-        checked.map_err(|detail| Unavailable::InvalidDecision { key: key.to_string(), detail })?;
+        checked.map_err(|detail| self.invalid_decision(detail))?;
+        if effects.iter().any(is_ask) {
+            effects = with_gatherings(effects);
+        }
+        let outcome = self.set_outcome(&mut request.cause, || AskOutcome::Replied(reply.to_vec()))?;
         if !self.entities.outbox.has_room(
             &self.session().machine,
             &self.session().options,
@@ -387,7 +443,8 @@ impl EntityActor {
         let answer = request.idempotency.take().map(|given| self.keyed(given, reply.to_vec(), version, at_ms));
         let (cause, chain) = (request.cause.clone(), request.chain);
         let change = Change { key, base_version, at_ms, events, effects, cause, chain, answer };
-        let item = self.check_size(entry::encode_change(&change).map(|item| item.to_vec()))?;
+        let limit = if matches!(change.cause, Cause::SameItem { .. }) { CHANGE_BYTES_MAX } else { ITEM_BYTES_MAX };
+        let item = self.check_size(entry::encode_change(&change).map(|item| item.to_vec()), limit)?;
         self.evolve(&change, &read_back, item.len())?;
         let encoded = Encoded {
             effect_numbers: change.effect_numbers(),
@@ -406,17 +463,35 @@ impl EntityActor {
         }
         let reply = match change.cause {
             Cause::Client => change.answer.map_or_else(|| reply.to_vec(), |answer| answer.reply),
-            // Only a client reads its reply.
+            Cause::Ask { outcome: AskOutcome::Replied(reply), .. } => reply,
+            // Nobody else reads the reply.
             _ => Vec::new(),
         };
-        Ok(Step::Propose { item: encoded, effects: change.effects, pending_reply: PendingReply::Done(reply), marks })
+        let pending_reply = PendingReply::Done(reply);
+        Ok(Step::Propose(Proposal { item: encoded, effects: change.effects, pending_reply, marks, outcome }))
+    }
+
+    /// Gives the cause its outcome, and returns that, if the command is an ask.
+    fn set_outcome(
+        &self,
+        cause: &mut Cause,
+        outcome: impl FnOnce() -> AskOutcome,
+    ) -> Result<Option<AskOutcome>, Unavailable> {
+        let Some(stored) = cause.outcome_mut() else { return Ok(None) };
+        *stored = outcome();
+        stored.check().map_err(|detail| self.invalid_decision(detail))?;
+        Ok(Some(stored.clone()))
+    }
+
+    fn invalid_decision(&self, detail: String) -> Unavailable {
+        Unavailable::InvalidDecision { key: self.key.to_string(), detail }
     }
 
     /// Answers a rejection. With an idempotency key, the rejection is stored like any other answer: a repeated command
     /// must not take effect after the client was told that it was refused.
-    fn reject(&mut self, request: &CommandRequest, at_ms: u64, reason: Vec<u8>) -> Result<Step, Unavailable> {
-        if matches!(request.cause, Cause::Effect { .. }) {
-            return self.reject_tell(request, reason);
+    fn reject(&mut self, request: &mut CommandRequest, at_ms: u64, reason: Vec<u8>) -> Result<Step, Unavailable> {
+        if matches!(request.cause, Cause::Effect { .. } | Cause::Ask { .. } | Cause::Replies { .. }) {
+            return self.settle(request, Some(reason));
         }
         let Some(given) = request.idempotency.clone() else {
             return Ok(Step::AfterPending(CommandReply::Rejected(reason)));
@@ -425,12 +500,13 @@ impl EntityActor {
         let answer = self.keyed(given, reason.clone(), self.version, at_ms);
         let item = Item::Rejected { key: self.key.clone(), base_version: self.version, answer };
         let (item, pending_reply) = (self.encode(&item)?, PendingReply::Rejected(reason));
-        Ok(Step::Propose { item, effects: Vec::new(), pending_reply, marks })
+        Ok(Step::Propose(Proposal { item, effects: Vec::new(), pending_reply, marks, outcome: None }))
     }
 
     /// TELLS-IN-ORDER: records a rejected tell as an empty change. Otherwise a repetition could be accepted after later
-    /// tells of its sender.
-    fn reject_tell(&mut self, request: &CommandRequest, reason: Vec<u8>) -> Result<Step, Unavailable> {
+    /// tells of its sender. Without a reason, this records replies that the entity does not want.
+    fn settle(&mut self, request: &mut CommandRequest, reason: Option<Vec<u8>>) -> Result<Step, Unavailable> {
+        let outcome = self.set_outcome(&mut request.cause, || AskOutcome::Rejected(reason.clone().unwrap_or_default()))?;
         let marks = self.mark(request, &[]);
         let change = Change {
             key: self.key.clone(),
@@ -442,19 +518,22 @@ impl EntityActor {
             chain: request.chain,
             answer: None,
         };
-        let item = if self.session().others.supports(Feature::Inspector) {
+        // The sender of an ask learns of the rejection itself.
+        let item = if let (Some(reason), None) = (&reason, &outcome)
+            && self.session().others.supports(Feature::Inspector)
+        {
             let json = self.entity_type.json();
             let tell = RejectedTell {
                 at_ms: self.session().clock.now_ms(),
                 command: json.command(&request.command).ok().as_ref().and_then(variant_name),
-                reason: shorten(json.reason(&reason)),
+                reason: shorten(json.reason(reason)),
             };
             Item::RejectedTell { change, tell }
         } else {
             Item::Change(change)
         };
-        let item = self.encode(&item)?;
-        Ok(Step::Propose { item, effects: Vec::new(), pending_reply: PendingReply::Rejected(reason), marks })
+        let (item, pending_reply) = (self.encode(&item)?, PendingReply::Rejected(reason.unwrap_or_default()));
+        Ok(Step::Propose(Proposal { item, effects: Vec::new(), pending_reply, marks, outcome }))
     }
 
     fn keyed(&self, given: Idempotency, reply: Vec<u8>, version: u64, at_ms: u64) -> KeyedAnswer {
@@ -470,17 +549,17 @@ impl EntityActor {
 
     fn encode(&self, item: &Item) -> Result<Encoded, Unavailable> {
         let (effect_numbers, is_empty) = (item.effect_numbers(), item.is_empty());
-        Ok(Encoded { item: self.check_size(entry::encode(item))?, effect_numbers, is_empty, events: None })
+        Ok(Encoded { item: self.check_size(entry::encode(item), ITEM_BYTES_MAX)?, effect_numbers, is_empty, events: None })
     }
 
-    fn check_size(&self, encoded: Result<Vec<u8>, codec::Error>) -> Result<Vec<u8>, Unavailable> {
+    fn check_size(&self, encoded: Result<Vec<u8>, codec::Error>, limit: usize) -> Result<Vec<u8>, Unavailable> {
         let bytes = match encoded {
-            Ok(item) if item.len() <= ITEM_BYTES_MAX => return Ok(item),
+            Ok(item) if item.len() <= limit => return Ok(item),
             Ok(item) => item.len(),
             Err(codec::Error::TooLarge { bytes, .. }) => bytes,
             Err(error) => return Err(Unavailable::Invalid { detail: error.to_string() }),
         };
-        Err(Unavailable::DecisionTooLarge { key: self.key.to_string(), bytes, limit: ITEM_BYTES_MAX })
+        Err(Unavailable::DecisionTooLarge { key: self.key.to_string(), bytes, limit })
     }
 
     fn mark(&self, request: &CommandRequest, effects: &[Effect]) -> Marks {
@@ -500,6 +579,26 @@ fn is_quick_creation(session: &Session, key: &EntityKey) -> bool {
 fn needs_span(session: &Session, key: &EntityKey) -> bool {
     let entity_type = session.machine.registry().entity_type(&key.entity_type);
     !entity_type.is_some_and(|known| known.is_predictable()) || tracing::span_enabled!(tracing::Level::DEBUG)
+}
+
+fn is_ask(effect: &Effect) -> bool {
+    matches!(effect, Effect::Ask(_))
+}
+
+/// Replaces each [`Effect::Ask`] by a gathering and its tells, so that each of them has an effect number.
+fn with_gatherings(effects: Vec<Effect>) -> Vec<Effect> {
+    let mut logged = Vec::with_capacity(effects.len() + 1);
+    for effect in effects {
+        let Effect::Ask(Asks { tag, entity_type, commands }) = effect else {
+            logged.push(effect);
+            continue;
+        };
+        // `Registry::check_effect` has checked the count.
+        logged.push(Effect::Gather { tag, entity_type: entity_type.clone(), count: commands.len() as u16 });
+        let tell = |(id, command)| Effect::Tell { entity_type: entity_type.clone(), id, command };
+        logged.extend(commands.into_iter().map(tell));
+    }
+    logged
 }
 
 /// Number of effects for the outbox.

@@ -1,4 +1,5 @@
-//! Delivers tells within a shard as soon as their cause is proposed, instead of after the commit.
+//! Delivers tells within a shard as soon as their cause is proposed, instead of after the commit. These are the tells that
+//! are not decided in the item of their cause.
 //!
 //! ```text
 //! actor a: decides, proposes ─▶ tell ─▶ actor b: decides, proposes        both often in the same log entry
@@ -16,49 +17,69 @@
 //! BOUNDED-CAUSES and TELLS-IN-ORDER hold as for other tells: they share the limits, the turns and the lanes of
 //! the outbox.
 
-use super::Entities;
+use super::{Entities, actor::Proposed, answer_ask, send_replies};
 use crate::{
     owner::outbox::{LocalTell, Pair, Permit, Pipeline},
-    request::{CausalChain, Tell},
+    replica::applied::Gathering,
+    request::{AskPlaces, Tell},
 };
-use quorate_entity::{Effect, EntityKey};
+use quorate_entity::{AskOutcome, Effect, EntityKey};
 use quorate_telemetry::Traceparent;
 use std::sync::Arc;
 
 /// Passes a tell that has entered `pipeline` to its receiver.
 pub fn send_local_tell(entities: &Arc<Entities>, pair: Pair, tell: Tell, pipeline: Pipeline, permit: Permit) {
-    let number = tell.number;
-    let request = tell.into_request(pair.to.clone(), entities.session.group_id, 0);
-    entities.tell(request, LocalTell::new(entities.outbox.clone(), pair, number, pipeline, permit));
+    let to = pair.to.clone();
+    let sender = LocalTell::new(entities.outbox.clone(), pair, &tell, pipeline, permit);
+    entities.tell(tell.into_request(to, entities.session.group_id, 0), sender);
 }
 
-/// Delivers the tells among the effects of a change of `from` that was just proposed. `last_effect` is the last effect
-/// number before the change, and `cause` the causal chain of its command, which belongs to `traceparent`.
+/// Delivers the tells, and opens the gatherings, among the effects of an item that was just proposed. `last_effect` is the
+/// last effect number before the item, and `decided` has the effects that the item has decided itself.
 pub fn deliver(
     entities: &Arc<Entities>,
-    from: &EntityKey,
     last_effect: u64,
-    cause: CausalChain,
+    changes: impl Iterator<Item = Proposed>,
+    decided: &[(u32, Option<AskOutcome>)],
     traceparent: Option<Traceparent>,
-    effects: Vec<Effect>,
 ) {
     let session = &entities.session;
-    let chain = cause.next(session.group_id, last_effect);
-    if chain.length > session.options.chain_max {
-        return;
+    let (mut number, mut root) = (last_effect, None);
+    for Proposed { from, chain, effects } in changes {
+        let chain = root.map_or(chain, |root| chain.with_root_of_item(root)).next(session.group_id, number);
+        root.get_or_insert(chain.root);
+        let mut places = AskPlaces::default();
+        for effect in effects {
+            number += 1;
+            let decided = decided.iter().find(|(index, _)| last_effect + 1 + u64::from(*index) == number);
+            match (effect, decided, places.of(number)) {
+                (Effect::Gather { tag, entity_type, count }, None, _) => {
+                    places.begin(number, count);
+                    entities.outbox.gatherings.open(number, &from, chain, || Gathering::new(tag, entity_type, count));
+                    if let Some(gathered) = (count == 0).then(|| entities.outbox.gatherings.take(number)).flatten() {
+                        send_replies(entities, gathered);
+                    }
+                }
+                (_, Some((_, Some(outcome))), Some(place)) => answer_ask(entities, place, outcome.clone(), None),
+                (Effect::Tell { entity_type, id, command }, None, ask) if chain.length <= session.options.chain_max => {
+                    // `Registry::check_effect` has checked the id.
+                    let to = EntityKey::unchecked(&entity_type, id);
+                    if session.others.group_of(&to) == Some(session.group_id) {
+                        let tell = Tell { number, command, chain, traceparent, ask };
+                        enter_lane(entities, Pair { from: from.clone(), to }, tell);
+                    }
+                }
+                _ => {}
+            }
+        }
     }
-    for (number, effect) in (last_effect + 1..).zip(effects) {
-        let Effect::Tell { entity_type, id, command } = effect else { continue };
-        // `Registry::check_effect` has checked the id.
-        let to = EntityKey::unchecked(&entity_type, id);
-        if session.others.group_of(&to) != Some(session.group_id) {
-            continue;
-        }
-        // A tell without a permit joins its lane, too, so that later ones wait for it.
-        let (pair, permit) = (Pair { from: from.clone(), to }, entities.outbox.try_permit(chain.root));
-        let pipeline = entities.outbox.lanes.add_proposed(&pair, number, chain, permit.is_some());
-        if let Some((pipeline, permit)) = pipeline.zip(permit) {
-            send_local_tell(entities, pair, Tell { number, command, chain, traceparent }, pipeline, permit);
-        }
+}
+
+fn enter_lane(entities: &Arc<Entities>, pair: Pair, tell: Tell) {
+    // A tell without a permit joins its lane, too, so that later ones wait for it.
+    let permit = entities.outbox.try_permit(tell.chain.root);
+    let pipeline = entities.outbox.lanes.add_proposed(&pair, tell.number, tell.chain, permit.is_some());
+    if let Some((pipeline, permit)) = pipeline.zip(permit) {
+        send_local_tell(entities, pair, tell, pipeline, permit);
     }
 }

@@ -5,11 +5,13 @@ mod bulk_writes;
 mod large_commands;
 mod large_decisions;
 mod local_tells;
+mod replies;
 mod rollout;
 mod scheduler;
 
 pub use actor::RETENTION_KEY;
 pub use local_tells::send_local_tell;
+pub use replies::{answer_ask, send_replies};
 pub use scheduler::Scheduler;
 
 use super::{
@@ -165,17 +167,21 @@ impl Entities {
         }
     }
 
-    /// Returns `Duplicate` instead of a refusal if the cause has taken effect before. Callers rely on that: they give
-    /// up an effect after repeated refusals.
+    /// Replaces a refusal if the tell or the ask has taken effect before. Callers rely on that: they give up an effect after
+    /// repeated refusals.
     fn unless_received(&self, cause: &Cause, refusal: CommandReply) -> CommandReply {
-        match cause {
-            Cause::Effect { source, number, .. }
-                if retry_limit::refusal(&refusal).is_some() && self.session.machine.has_received(*source, *number) =>
-            {
-                CommandReply::Duplicate
-            }
-            _ => refusal,
+        if cause.effect().is_none() || retry_limit::refusal(&refusal).is_none() {
+            return refusal;
         }
+        self.reply_if_settled(cause).ok().flatten().unwrap_or(refusal)
+    }
+
+    /// The reply to a cause that has taken effect before.
+    fn reply_if_settled(&self, cause: &Cause) -> Result<Option<CommandReply>, quorate_storage::Error> {
+        self.session.machine.look(|state| {
+            let outcome = || cause.effect().and_then(|(source, number)| state.received.outcome(source, number));
+            Ok(state.is_settled(cause)?.then(|| CommandReply::repeated(outcome())))
+        })
     }
 
     /// Applies the limits for clients. Commands from the cluster itself are always admitted, because otherwise it could

@@ -23,8 +23,8 @@ pub(super) fn objection(
     if began.elapsed() < HAND_OVER_WAIT && would_lock_out_a_replica(session) {
         return Some(CommandReply::TryAgain);
     }
-    // This build has just made that command from the job's outcome.
-    if matches!(request.cause, Cause::Task { .. }) {
+    // This build has just made that command from the job's outcome, or from the replies.
+    if matches!(request.cause, Cause::Task { .. } | Cause::Replies { .. }) {
         return None;
     }
     let read = entity_type.partly_read(&request.command).filter(|_| session.others.supports(Feature::Rollouts))?;

@@ -184,6 +184,41 @@ impl Scheduler {
         Ok(())
     }
 
+    /// Lends an idle entity to the calling worker, which must [put it back](Scheduler::put_back). Its actor is `None` if it
+    /// must be started.
+    pub fn borrow(&self, entities: &Entities, key: &EntityKey) -> Option<(Option<Box<EntityActor>>, Ticket)> {
+        let session = &entities.session;
+        let (actor, ticket) = {
+            let (state, now) = (&mut *self.state.lock(), Instant::now());
+            if session.stop.is_cancelled() || state.failures.has(key) {
+                return None;
+            }
+            if state.slots.len() >= session.options.active_entities {
+                state.passivate_oldest(session.options.active_entities * 9 / 10);
+            }
+            let slot = state.slots.entry(key.clone()).or_insert_with(|| Slot::new(now));
+            if slot.is_scheduled || slot.actor.is_none() && !slot.is_idle() {
+                return None;
+            }
+            (slot.is_scheduled, slot.last_used) = (true, now);
+            slot.in_flight.fetch_add(1, Ordering::AcqRel);
+            (slot.actor.take(), Ticket { entity: slot.in_flight.clone(), _shard: None })
+        };
+        if actor.is_none() && session.machine.needs_rebuild(key) {
+            self.release(key);
+            return None;
+        }
+        Some((actor, ticket))
+    }
+
+    /// Ends the loan of an entity without an actor.
+    fn release(&self, key: &EntityKey) {
+        let state = &mut *self.state.lock();
+        if let Some(slot) = state.slots.get_mut(key) {
+            slot.schedule_next(&mut state.ready);
+        }
+    }
+
     /// Drops the actors that were idle for this long.
     pub fn passivate(&self, idle: Duration) {
         let now = Instant::now();
@@ -248,12 +283,14 @@ impl Scheduler {
     }
 
     /// Returns an actor after a command. If it has failed, the next command starts a new one from the applied state.
-    fn put_back(&self, session: &Session, key: EntityKey, actor: Result<Box<EntityActor>, Crash>) {
+    /// The actor is `None` after a failure on a command that the outbox sends again, and that is reported then.
+    pub fn put_back(&self, session: &Session, key: EntityKey, actor: Result<Option<Box<EntityActor>>, Crash>) {
         let state = &mut *self.state.lock();
         // The session may have ended.
         let Some(slot) = state.slots.get_mut(&key) else { return };
         match actor {
-            Ok(actor) => slot.actor = Some(actor),
+            Ok(Some(actor)) => slot.actor = Some(actor),
+            Ok(None) => slot.mailbox.clear(),
             Err(Crash { error, command, answer }) => {
                 answer.send(CommandReply::Unavailable(Unavailable::EntityFailed { key: key.to_string() }));
                 // The senders of waiting commands try again.
@@ -264,10 +301,7 @@ impl Scheduler {
                 tracing::error!(entity = %key, error, failures, "an entity failed and will be restarted");
             }
         }
-        slot.is_scheduled = !slot.mailbox.is_empty();
-        if let Some(next) = slot.mailbox.pop_front() {
-            state.ready.push_back(*next);
-        }
+        slot.schedule_next(&mut state.ready);
     }
 }
 
@@ -300,6 +334,11 @@ impl Slot {
     fn new(last_used: Instant) -> Self {
         let (mailbox, in_flight) = Default::default();
         Self { actor: None, mailbox, is_scheduled: false, in_flight, last_used }
+    }
+
+    fn schedule_next(&mut self, ready: &mut VecDeque<Delivery>) {
+        self.is_scheduled = !self.mailbox.is_empty();
+        ready.extend(self.mailbox.pop_front().map(|next| *next));
     }
 
     /// The actor of an erased entity stays, because it has the time from which new versions must be numbered.

@@ -260,7 +260,7 @@ impl ShardHost {
     pub async fn command(&self, request: CommandRequest) -> CommandReply {
         match self.owner() {
             // NO-FOREIGN-CAUSE: a late tell of a parent would take effect here, and again when its child sends it.
-            _ if matches!(request.cause, Cause::Effect { source, .. } if source.layout() != self.group().id().layout()) => {
+            _ if request.cause.effect().is_some_and(|(source, _)| source.layout() != self.group().id().layout()) => {
                 CommandReply::TryAgain
             }
             Some(_) if request.cause == Cause::Client && self.group().is_stalled() => {

@@ -5,13 +5,14 @@ use super::ShardHost;
 use crate::{
     owner::{
         entities::Entities,
-        outbox::{BatchedTell, Outcomes, Pair, Pipeline, TELLS_MAX},
+        outbox::{BatchedTell, Fate, Fates, Pair, Pipeline, TELLS_MAX},
         proposer::Sender,
         session::Session,
     },
-    replica::applied::{AppliedState, Delivery},
+    probe::{self, Point},
+    replica::applied::AppliedState,
     request::{
-        BatchLane, CommandReply, StoredEvent, TellBatch,
+        BatchLane, CommandReply, Settled, StoredEvent, TellBatch,
         settle::{LaterEvent, SettleReply, SettleRequest, ToldRequest},
     },
 };
@@ -35,13 +36,13 @@ const REPLY_BYTES_MAX: usize = VALUE_BYTES_MAX / 2;
 const SLOW_LANE_WAIT: Duration = Duration::from_millis(250);
 
 impl ShardHost {
-    /// Passes the tells of each lane to their receiver, up to the first one that it does not settle. Returns the number of
-    /// settled ones for each lane, or nothing if this node does not own the shard.
-    pub async fn tells(&self, TellBatch { source, done_below, lanes, .. }: TellBatch) -> Vec<usize> {
+    /// Passes the tells of each lane to their receiver, up to the first one that it does not settle. Settles nothing
+    /// if this node does not own the shard.
+    pub async fn tells(&self, TellBatch { source, done_below, lanes, .. }: TellBatch) -> Settled {
         let count: usize = lanes.iter().map(|lane| lane.tells.len()).sum();
-        let Some(owner) = self.owner().filter(|_| count <= TELLS_MAX) else { return Vec::new() };
+        let Some(owner) = self.owner().filter(|_| count <= TELLS_MAX) else { return Settled::default() };
         let (session, entities) = (&owner.session, &owner.entities);
-        let outcomes: Outcomes = (0..count).map(|_| OnceLock::new()).collect();
+        let fates: Fates = (0..count).map(|_| OnceLock::new()).collect();
         let (in_progress, mut ended) = oneshot::channel();
         let (in_progress, mut ranges) =
             (Arc::new(in_progress), SmallVec::<Range<usize>, 4>::with_capacity(lanes.len()));
@@ -53,9 +54,9 @@ impl ShardHost {
                 && session.others.group_of(&to) == Some(session.group_id);
             let pipeline = (tells.len() > 1).then(Pipeline::default);
             for (index, tell) in (first..).zip(tells) {
-                let (pipeline, outcomes, in_progress) = (pipeline.clone(), outcomes.clone(), in_progress.clone());
+                let (pipeline, fates, in_progress) = (pipeline.clone(), fates.clone(), in_progress.clone());
                 let sender =
-                    BatchedTell { number: tell.number, pipeline, is_settled: false, outcomes, index, in_progress };
+                    BatchedTell { number: tell.number, pipeline, is_ask: tell.ask.is_some(), fates, index, in_progress };
                 if is_open {
                     let request = tell.into_request(to.clone(), source, done_below);
                     is_open = entities.scheduler.deliver(entities, request, Sender::Batch(sender), None).is_ok();
@@ -63,13 +64,25 @@ impl ShardHost {
             }
         }
         drop((in_progress, owner));
-        let lanes = || ranges.iter().map(|range| &outcomes[range.clone()]);
+        let lanes = || ranges.iter().map(|range| &fates[range.clone()]);
         // TELLS-IN-ORDER: a slow receiver must not hold back the later tells of other pairs.
         let mut has_ended_lane = false;
         while tokio::time::timeout(SLOW_LANE_WAIT, &mut ended).await.is_err() && !has_ended_lane {
-            has_ended_lane = lanes().any(|lane| lane.iter().all(|outcome| outcome.get().is_some()));
+            has_ended_lane = lanes().any(|lane| lane.iter().all(|fate| fate.get().is_some()));
         }
-        lanes().map(|lane| lane.iter().take_while(|outcome| outcome.get() == Some(&true)).count()).collect()
+        let mut settled = Settled::default();
+        for lane in lanes() {
+            let mut count = 0;
+            while let Some(Fate::Settled(outcome)) = lane.get(count).and_then(OnceLock::get) {
+                settled.outcomes.extend(outcome.clone());
+                count += 1;
+            }
+            settled.counts.push(count);
+        }
+        if !settled.outcomes.is_empty() {
+            probe::reached(Point::AskDecided, self.group().me());
+        }
+        settled
     }
 
     /// Handles a command, and then waits until its entity has settled. A repeated command is answered at once, because
@@ -157,12 +170,10 @@ async fn until_settled(session: &Session, key: &EntityKey, after: u64, mut room:
 async fn until_told(entities: &Entities, from: &EntityKey, receivers: &str, since: u64) -> Option<()> {
     let unsettled = |state: &AppliedState| -> SmallVec<oneshot::Receiver<()>, 2> {
         let effects = state.outbox.range(since.max(state.first_waiting_tell())..);
-        let watches = effects.filter_map(|(number, outgoing)| match &outgoing.delivery {
-            Delivery::Tell { to, .. } if outgoing.from.id == from.id && outgoing.from == *from => {
-                let pair = (*to.entity_type == *receivers).then(|| Pair { from: from.clone(), to: to.clone() })?;
-                entities.outbox.lanes.watch(&pair, *number)
-            }
-            _ => None,
+        let own = effects.filter(|(_, outgoing)| outgoing.from.id == from.id && outgoing.from == *from);
+        let watches = own.filter_map(|(number, outgoing)| {
+            let (to, _) = outgoing.delivery.tell().filter(|(to, _)| *to.entity_type == *receivers)?;
+            entities.outbox.lanes.watch(&Pair { from: from.clone(), to: to.clone() }, *number)
         });
         watches.collect()
     };

@@ -2,6 +2,7 @@
 
 use super::pipeline::Pipeline;
 use crate::request::CommandReply;
+use quorate_entity::AskOutcome;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::oneshot;
 
@@ -10,24 +11,34 @@ pub const TELLS_MAX: usize = 256;
 /// Maximum size of the commands in a batch of more than one tell, in bytes.
 pub const COMMAND_BYTES_MAX: usize = 256 << 10;
 
-/// For each tell of a batch: empty while it is in progress, then true if it is settled.
-pub type Outcomes = Arc<[OnceLock<bool>]>;
+/// For each tell of a batch: empty while it is in progress.
+pub type Fates = Arc<[OnceLock<Fate>]>;
+
+/// The end of a tell in a batch.
+#[derive(PartialEq)]
+pub enum Fate {
+    Unsettled,
+    /// An ask has its outcome.
+    Settled(Option<AskOutcome>),
+}
 
 /// A tell of a batch. It fails the pipeline of its lane if it is dropped before it is settled.
 pub struct BatchedTell {
     pub number: u64,
     /// `None` for the only tell of a lane.
     pub pipeline: Option<Pipeline>,
-    pub is_settled: bool,
-    pub outcomes: Outcomes,
+    pub is_ask: bool,
+    pub fates: Fates,
     pub index: usize,
     /// Dropped with the last tell of the batch.
     pub in_progress: Arc<oneshot::Sender<()>>,
 }
 
 impl BatchedTell {
-    pub fn answer(mut self, reply: &CommandReply) {
-        self.is_settled = reply.settles_tell();
+    pub fn answer(self, reply: CommandReply) {
+        if reply.settles_tell() {
+            self.fates[self.index].get_or_init(|| Fate::Settled(self.is_ask.then(|| reply.into_outcome())));
+        }
     }
 
     /// True if an earlier tell of its lane has failed, or if nobody waits for the answer.
@@ -38,9 +49,9 @@ impl BatchedTell {
 
 impl Drop for BatchedTell {
     fn drop(&mut self) {
-        if let (Some(pipeline), false) = (&self.pipeline, self.is_settled) {
+        if let (Some(pipeline), None) = (&self.pipeline, self.fates[self.index].get()) {
             pipeline.fail(self.number);
         }
-        self.outcomes[self.index].get_or_init(|| self.is_settled);
+        self.fates[self.index].get_or_init(|| Fate::Unsettled);
     }
 }

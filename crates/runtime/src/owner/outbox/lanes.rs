@@ -112,6 +112,11 @@ impl Lanes {
         None
     }
 
+    /// True if the pair has an unsettled tell.
+    pub fn has(&self, pair: &Pair) -> bool {
+        self.state.lock().lanes.contains_key(pair)
+    }
+
     /// Takes a tell out of the pipeline. It stays in its lane unless it is settled.
     pub fn leave_pipeline(&self, pair: &Pair, number: u64, is_settled: bool) {
         let state = &mut *self.state.lock();

@@ -1,7 +1,7 @@
 //! [`LocalTell`]: a tell within a shard, on its way to the receiver's decision.
 
 use super::{Outbox, Pair, Permit, Pipeline};
-use crate::request::CommandReply;
+use crate::request::{AskPlace, CommandReply, Tell};
 use std::sync::Arc;
 
 /// A tell in the pipeline of its lane. It is left to the outbox if it is dropped before it is settled.
@@ -9,14 +9,16 @@ pub struct LocalTell {
     outbox: Arc<Outbox>,
     pair: Pair,
     number: u64,
+    /// The place of the reply, if the tell is an ask.
+    pub ask: Option<AskPlace>,
     pipeline: Pipeline,
     is_settled: bool,
     permit: Option<Permit>,
 }
 
 impl LocalTell {
-    pub fn new(outbox: Arc<Outbox>, pair: Pair, number: u64, pipeline: Pipeline, permit: Permit) -> Self {
-        Self { outbox, pair, number, pipeline, is_settled: false, permit: Some(permit) }
+    pub fn new(outbox: Arc<Outbox>, pair: Pair, tell: &Tell, pipeline: Pipeline, permit: Permit) -> Self {
+        Self { outbox, pair, number: tell.number, ask: tell.ask, pipeline, is_settled: false, permit: Some(permit) }
     }
 
     pub fn answer(mut self, reply: &CommandReply) {

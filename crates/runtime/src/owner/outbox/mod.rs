@@ -1,19 +1,22 @@
 //! The limits and the bookkeeping of the effects that a session delivers.
 
 mod batch;
+mod gatherings;
 mod lanes;
 mod local_tell;
 mod pipeline;
 mod room;
 mod turns;
 
-pub use batch::{BatchedTell, COMMAND_BYTES_MAX, Outcomes, TELLS_MAX};
+pub use batch::{BatchedTell, COMMAND_BYTES_MAX, Fate, Fates, TELLS_MAX};
+pub use gatherings::{Gathered, SentReplies};
 pub use lanes::{Numbers, Pair};
 pub use local_tell::LocalTell;
 pub use pipeline::Pipeline;
 pub use room::Claim;
 pub use turns::Turn;
 
+use gatherings::Gatherings;
 use lanes::Lanes;
 use parking_lot::Mutex;
 use quorate_telemetry::Traceparent;
@@ -40,6 +43,7 @@ pub struct Outbox {
     /// The entity types that have sent tells in this session.
     pub senders: Mutex<Vec<Arc<str>>>,
     pub lanes: Lanes,
+    pub gatherings: Gatherings,
     pub room: Room,
     pub traces: Traces,
     /// Takes the numbers of effects that need no further delivery.
@@ -61,10 +65,10 @@ impl Outbox {
         let (done, delivered) = mpsc::channel(DONE_MAX * 4);
         let window = Arc::new(Semaphore::new(tells_in_flight));
         let turns = Turns::new(tells_in_flight / ROOT_SHARE);
-        let (room, traces, room_wanted) = Default::default();
+        let (gatherings, room, traces, room_wanted) = Default::default();
         let lanes = Lanes::new(turns.clone());
         let delivered = delivered.into();
-        Self { window, lanes, turns, senders: Mutex::default(), room, traces, done, delivered, room_wanted }
+        Self { window, lanes, turns, senders: Mutex::default(), gatherings, room, traces, done, delivered, room_wanted }
     }
 
     /// The time for which the reply to a client's command must be held back, because its tells would wait that long. So

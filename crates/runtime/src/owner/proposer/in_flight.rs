@@ -28,7 +28,8 @@ pub struct InFlight {
 enum Mark {
     Effect(GroupId, u64),
     Timer(u64),
-    Task(u64),
+    /// A job or a gathering of this shard.
+    Own(u64),
     /// The hash of an entity and its idempotency key. If two hashes collide, a command is only repeated a little later.
     Key(u64),
     /// The hash of an entity, and of the name of a timer that it sets or cancels.
@@ -98,10 +99,10 @@ impl Drop for Marks {
 
 fn marks_of(request: &CommandRequest, hasher: &RandomState) -> [Option<Mark>; 2] {
     let cause = match request.cause {
-        Cause::Client => None,
-        Cause::Effect { source, number, .. } => Some(Mark::Effect(source, number)),
+        Cause::Client | Cause::SameItem { .. } => None,
+        Cause::Effect { source, number, .. } | Cause::Ask { source, number, .. } => Some(Mark::Effect(source, number)),
         Cause::Timer { number, .. } => Some(Mark::Timer(number)),
-        Cause::Task { number, .. } => Some(Mark::Task(number)),
+        Cause::Task { number, .. } | Cause::Replies { number, .. } => Some(Mark::Own(number)),
     };
     [cause, request.idempotency.as_ref().map(|given| Mark::Key(hasher.hash_one((&request.key, &given.key))))]
 }

@@ -1,7 +1,8 @@
 //! The callers that wait for the proposer.
 
+use super::Marks;
 use crate::{
-    owner::outbox::{BatchedTell, LocalTell},
+    owner::outbox::{BatchedTell, LocalTell, SentReplies},
     request::CommandReply,
 };
 use std::sync::{
@@ -23,12 +24,15 @@ pub struct Answer {
     pub _ticket: Ticket,
     /// The memory of a large decision.
     pub room: Option<OwnedSemaphorePermit>,
+    /// Those of the further changes in the same item.
+    pub consequences: (Vec<Ticket>, Vec<Marks>),
 }
 
 pub enum Sender {
     Caller(oneshot::Sender<CommandReply>),
     Outbox(LocalTell),
     Batch(BatchedTell),
+    Replies(SentReplies),
 }
 
 impl Answer {
@@ -43,7 +47,8 @@ impl Sender {
             // The caller may have given up waiting.
             Self::Caller(caller) => _ = caller.send(reply),
             Self::Outbox(tell) => tell.answer(&reply),
-            Self::Batch(tell) => tell.answer(&reply),
+            Self::Batch(tell) => tell.answer(reply),
+            Self::Replies(replies) => replies.answer(&reply),
         }
     }
 
@@ -53,6 +58,7 @@ impl Sender {
             Self::Caller(caller) => caller.is_closed(),
             Self::Outbox(tell) => tell.is_cancelled(),
             Self::Batch(tell) => tell.is_cancelled(),
+            Self::Replies(_) => false,
         }
     }
 }

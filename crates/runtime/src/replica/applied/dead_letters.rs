@@ -9,7 +9,7 @@
 //! drop the same letters, whichever release they run.
 
 use super::Outgoing;
-use crate::replica::rows::{RowKind, decode, encode, keys, overlay::Overlay};
+use crate::{replica::rows::{RowKind, decode, encode, keys, overlay::Overlay}, request::AskPlace};
 use quorate_entity::{EntityKey, ShardId, codec::Tail};
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
@@ -127,9 +127,9 @@ impl DeadLetters {
         read.filter_map(Result::transpose).collect()
     }
 
-    /// Stores a letter, and drops the oldest ones of its pool if that has too many.
-    pub(super) fn add(&mut self, rows: &mut Overlay, number: u64, letter: &DeadLetter) -> Result<(), Error> {
-        let pool = *letter.pool;
+    /// Stores a letter, and drops the oldest ones of its pool if that has too many. Returns the asks among those.
+    pub(super) fn add(&mut self, rows: &mut Overlay, number: u64, letter: &DeadLetter) -> Result<Vec<AskPlace>, Error> {
+        let (pool, mut dropped_asks) = (*letter.pool, Vec::new());
         rows.replicated().put(keys::dead_letter(number), encode(letter)?);
         self.numbers.insert(number);
         if pool == Pool::Tasks {
@@ -137,9 +137,11 @@ impl DeadLetters {
         }
         while let Some(oldest) = self.excess(pool) {
             tracing::error!(oldest, ?pool, "there are more than {LETTERS_MAX} dead letters; the oldest is dropped");
+            let dropped = rows.get(&keys::dead_letter(oldest))?.and_then(|row| decode::<DeadLetter>(&row).ok());
+            dropped_asks.extend(dropped.and_then(|dropped| dropped.outgoing.delivery.ask_place()));
             self.delete(rows, oldest);
         }
-        Ok(())
+        Ok(dropped_asks)
     }
 
     /// The oldest letter of a pool that has too many.

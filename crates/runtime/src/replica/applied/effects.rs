@@ -6,7 +6,7 @@
 //! ```
 
 use super::{
-    Answers, Delivery, EntityCache, Meta, Outgoing, QueuedTask, Timer, Timers,
+    Answers, Delivery, EntityCache, Gathering, Meta, Outgoing, QueuedTask, Timer, Timers,
     dead_letters::{DeadLetter, DeadLetters, EffectId, Pool, shorten},
     outbox::Outbox,
 };
@@ -16,9 +16,9 @@ use crate::{
         entry::{EffectRef, KeyRef, KeyedAnswer},
         rows::overlay::Overlay,
     },
-    request::CausalChain,
+    request::{AskPlace, AskPlaces, CausalChain},
 };
-use quorate_entity::{EntityKey, TimedTask, Versioned, codec::Tail};
+use quorate_entity::{AskOutcome, EntityKey, TimedTask, Versioned, codec::Tail};
 use quorate_storage::Error;
 
 pub(super) struct EffectWriter<'a> {
@@ -44,22 +44,40 @@ impl EffectWriter<'_> {
     pub fn bury(&mut self, pool: Pool, number: u64, at_ms: u64, error: String) -> Result<(), Error> {
         let Some(outgoing) = self.outbox.get(&number).cloned() else { return Ok(()) };
         self.outbox.remove(self.overlay, number);
-        self.letters.add(self.overlay, number, &DeadLetter { outgoing, error, at_ms, pool: Tail(pool) })
+        let letter = DeadLetter { outgoing, error, at_ms, pool: Tail(pool) };
+        self.letters.add(self.overlay, number, &letter)?.into_iter().for_each(|dropped| self.lose_ask(dropped));
+        Ok(())
     }
 
+    /// The sender of an ask must not wait for ever for a dead letter that is deleted.
+    fn lose_ask(&mut self, place: AskPlace) {
+        self.outbox.store_outcome(place, AskOutcome::Lost);
+    }
+
+    /// `places` goes with the effects of one change.
     pub fn add(
         &mut self,
         from: &EntityKey,
         effect: EffectRef<'_>,
         now_ms: u64,
         chain: CausalChain,
+        places: &mut AskPlaces,
     ) -> Result<(), Error> {
         match effect {
+            EffectRef::Gather { tag, entity_type, count } => {
+                self.add_outgoing(from, Delivery::Gathering(Gathering::new(tag, entity_type, count)), chain);
+                places.begin(self.meta.next_effect, count);
+            }
+            EffectRef::Decided => {}
             EffectRef::Tell { entity_type, id, command } => match EntityKey::check_id(id) {
                 Ok(()) => {
                     let to = self.entities.shared_key(KeyRef { entity_type, id });
                     let command = Versioned { version: command.version, bytes: command.bytes.to_vec() };
-                    self.add_outgoing(from, Delivery::Tell { to, command }, chain);
+                    let delivery = match places.of(self.meta.next_effect + 1) {
+                        Some(place) => Delivery::Ask { to, command, place },
+                        None => Delivery::Tell { to, command },
+                    };
+                    self.add_outgoing(from, delivery, chain);
                 }
                 // Owners refuse such decisions before they are proposed: see `Registry::check_effect`.
                 Err(error) => tracing::error!(entity = %from, %error, "an effect names no entity and is dropped"),
@@ -127,7 +145,11 @@ impl EffectWriter<'_> {
         answer: Option<KeyedAnswer>,
         notice: Option<Versioned>,
     ) -> Result<(), Error> {
-        if let (Some(letter), Some(command)) = (self.take_letter(number, answer)?, notice) {
+        let Some(letter) = self.take_letter(number, answer)? else { return Ok(()) };
+        if let Some(place) = letter.outgoing.delivery.ask_place() {
+            self.lose_ask(place);
+        }
+        if let Some(command) = notice {
             let from = letter.outgoing.from;
             let chain = self.next_link(CausalChain::default());
             self.add_outgoing(&from, Delivery::Tell { to: from.clone(), command }, chain);

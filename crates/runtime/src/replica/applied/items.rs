@@ -1,6 +1,6 @@
 //! Applies the items of a log entry: decides whether an item takes effect, and passes it to the parts that it changes.
 
-use super::{Answers, AppliedState, RejectedTell, Timers, dead_letters::Pool, erased, hold::Stage, unreadable_entry};
+use super::{Answers, AppliedState, RejectedTell, Timers, changes, dead_letters::Pool, erased, hold::Stage, unreadable_entry};
 use crate::{
     replica::{
         entry::{self, Change, ChangeRef, EffectRef, Item, Kept, KeyRef, KeyedAnswer, Outcome},
@@ -12,7 +12,7 @@ use crate::{
             moving::{Access, Step, tracking},
         },
     },
-    request::Cause,
+    request::{AskPlaces, Cause},
 };
 use quorate_entity::{__private::invariant, EntityKey, GroupId};
 use quorate_storage::Error;
@@ -34,27 +34,20 @@ impl AppliedState {
         let unreadable = |error| unreadable_entry(index, group, &error);
         let shared_key = |key: KeyRef<'_>| self.entities.shared_key(key);
         let (effect_numbers, outcome) = match ChangeRef::of(item, shared_key).map_err(unreadable)? {
-            Some(ref change) if !self.takes_changes() => (change.effects.len() as u64, Outcome::Refused { actual: 0 }),
             Some(ref mut change) => {
                 change.decoded = decoded;
-                let (key, effect_numbers) = (change.key.clone(), change.effects.len() as u64);
-                let is_new = change.base_version == 0;
-                let outcome =
-                    if self.indexes.cover(&key) { self.apply_indexed(change)? } else { self.apply_change(change)? };
-                if matches!(outcome, Outcome::Changed { .. }) {
-                    tracking::track_entity(&mut self.overlay, &self.entities, &key);
-                    tracking::count_record(&mut self.overlay, &self.entities, &key, is_new);
-                    if is_new && self.registry.is_plain_value(&key) {
-                        self.entity_writer().write_through(&key)?;
-                    }
-                    changed.push(key);
+                (change.effects.len() as u64, self.apply_tracked(change, changed)?)
+            }
+            None => match ChangeRef::all_of(item, shared_key).map_err(unreadable)? {
+                Some(all) => {
+                    let effect_numbers = all.iter().map(|change| change.effects.len() as u64).sum();
+                    (effect_numbers, changes::apply(self, all, decoded, changed)?)
                 }
-                (effect_numbers, outcome)
-            }
-            None => {
-                let item = entry::decode(item).map_err(unreadable)?;
-                (item.effect_numbers(), self.apply_item(item)?)
-            }
+                None => {
+                    let item = entry::decode(item).map_err(unreadable)?;
+                    (item.effect_numbers(), self.apply_item(item)?)
+                }
+            },
         };
         if effect_numbers > 0 {
             self.meta.next_effect = self.meta.next_effect.max(before + effect_numbers);
@@ -62,7 +55,29 @@ impl AppliedState {
         Ok(outcome)
     }
 
-    fn takes_changes(&self) -> bool {
+    /// Applies a change, and notes its entity if it takes effect.
+    pub(super) fn apply_tracked(
+        &mut self,
+        change: &mut ChangeRef<'_>,
+        changed: &mut Vec<EntityKey>,
+    ) -> Result<Outcome, Error> {
+        if !self.takes_changes() {
+            return Ok(Outcome::Refused { actual: 0 });
+        }
+        let (key, is_new) = (change.key.clone(), change.base_version == 0);
+        let outcome = if self.indexes.cover(&key) { self.apply_indexed(change)? } else { self.apply_change(change)? };
+        if matches!(outcome, Outcome::Changed { .. }) {
+            tracking::track_entity(&mut self.overlay, &self.entities, &key);
+            tracking::count_record(&mut self.overlay, &self.entities, &key, is_new);
+            if is_new && self.registry.is_plain_value(&key) {
+                self.entity_writer().write_through(&key)?;
+            }
+            changed.push(key);
+        }
+        Ok(outcome)
+    }
+
+    pub(super) fn takes_changes(&self) -> bool {
         !self.restores.under_way() && self.hold.stage() != Stage::Complete && self.moving.access() == Access::Open
     }
 
@@ -89,11 +104,17 @@ impl AppliedState {
             Item::Hold(step) => done(self.hold.step(&mut self.overlay, &self.outbox, step)),
             _ if self.hold.stage() == Stage::Complete => Ok(Outcome::Refused { actual: 0 }),
             // `ChangeRef` reads every change that has the shortest form of its tag, and no owner writes another form.
-            Item::Change(_) => Ok(Outcome::Refused { actual: 0 }),
+            Item::Change(_) | Item::Changes(_) => Ok(Outcome::Refused { actual: 0 }),
             Item::Index(step) => hand_off(|| self.step_indexes(step)),
             Item::EffectsDone(numbers) => {
                 for number in numbers {
                     self.outbox.remove(&mut self.overlay, number);
+                }
+                Ok(Outcome::Done)
+            }
+            Item::Replies(outcomes) => {
+                for (number, outcome) in outcomes {
+                    self.outbox.settle_ask(&mut self.overlay, number, outcome);
                 }
                 Ok(Outcome::Done)
             }
@@ -171,6 +192,7 @@ impl AppliedState {
             self.answers.keep(&mut self.overlay, self.current_entry, &change.key, answer, false)?;
         }
         let (chain, before) = (self.effect_writer().next_link(change.chain), self.meta.next_effect);
+        let mut places = AskPlaces::default();
         for (at, effect) in (0..).zip(change.effects.drain(..)) {
             self.meta.next_effect = before + at;
             match effect {
@@ -183,7 +205,7 @@ impl AppliedState {
                 EffectRef::ForgetHistory => {
                     self.entity_writer().forget_history(&change.key, version - change.events.len() as u64)?
                 }
-                effect => self.effect_writer().add(&change.key, effect, change.at_ms, chain)?,
+                effect => self.effect_writer().add(&change.key, effect, change.at_ms, chain, &mut places)?,
             }
         }
         Ok(Outcome::Changed { version })
@@ -244,9 +266,10 @@ impl AppliedState {
     fn has_happened(&self, change: &ChangeRef<'_>) -> Result<bool, Error> {
         let is_settled = match &change.cause {
             // An effect that was never added: its own cause was refused.
-            Cause::Effect { source, number, .. } if *source == self.overlay.group() => {
+            Cause::Effect { source, number, .. } | Cause::Ask { source, number, .. } if *source == self.overlay.group() => {
                 !self.outbox.contains_key(number)
             }
+            Cause::Replies { number, remote } => !self.outbox.lacks_only(*number, remote),
             cause => self.is_settled(cause)?,
         };
         Ok(is_settled
@@ -259,8 +282,9 @@ impl AppliedState {
     /// True if a command with this cause has taken effect, or if the cause was given up.
     pub fn is_settled(&self, cause: &Cause) -> Result<bool, Error> {
         Ok(match cause {
-            Cause::Client => false,
-            Cause::Effect { source, number, .. } => self.has_received(*source, *number),
+            Cause::Client | Cause::SameItem { .. } => false,
+            Cause::Effect { source, number, .. } | Cause::Ask { source, number, .. } => self.has_received(*source, *number),
+            Cause::Replies { number, .. } => self.has_received(self.overlay.group(), *number),
             Cause::Timer { at_ms, number } => self.overlay.get(&keys::timer(*at_ms, *number))?.is_none(),
             Cause::Task { number, .. } => !self.outbox.contains_key(number),
         })
@@ -268,12 +292,23 @@ impl AppliedState {
 
     pub(super) fn take_cause(&mut self, cause: &Cause, now_ms: u64) -> Result<(), Error> {
         match cause {
-            Cause::Client => {}
+            Cause::Client | Cause::SameItem { .. } => {}
             Cause::Effect { source, number, .. } if *source == self.overlay.group() => {
                 self.outbox.remove(&mut self.overlay, *number)
             }
             Cause::Effect { source, number, done_below } => {
-                self.received.add(&mut self.overlay, *source, *number, *done_below)?
+                self.received.add(&mut self.overlay, *source, *number, *done_below, None)?
+            }
+            Cause::Ask { source, number, outcome, .. } if *source == self.overlay.group() => {
+                self.outbox.settle_ask(&mut self.overlay, *number, outcome.clone())
+            }
+            Cause::Ask { source, number, done_below, outcome } => {
+                self.received.add(&mut self.overlay, *source, *number, *done_below, Some(outcome))?
+            }
+            Cause::Replies { number, remote } => {
+                for number in remote.iter().chain([number]) {
+                    self.outbox.remove(&mut self.overlay, *number);
+                }
             }
             Cause::Timer { at_ms, number } => _ = self.timers.remove(&mut self.overlay, *at_ms, *number)?,
             Cause::Task { number, dead: Some(error) } => {

@@ -2,13 +2,13 @@
 
 use crate::{
     replica::rows::{RowKind, decode, encode_in_buffer, keys, overlay::Overlay},
-    request::CausalChain,
+    request::{AskPlace, CausalChain},
 };
 use foldhash::HashMap;
-use quorate_entity::{__private::invariant, EntityKey, Task, Versioned};
+use quorate_entity::{__private::invariant, AskOutcome, EntityKey, Replies, Task, Versioned};
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, ops::Deref};
+use std::{collections::{BTreeMap, BTreeSet}, ops::Deref};
 
 /// An effect that waits for delivery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +33,28 @@ pub enum Delivery {
     },
     /// A job for a handler.
     Task(QueuedTask),
+    /// A tell whose reply goes to a gathering.
+    Ask {
+        /// The receiver.
+        to: EntityKey,
+        /// The encoded command.
+        command: Versioned,
+        /// The place of its reply.
+        place: AskPlace,
+    },
+    /// The replies that the sender gets once it has all of them.
+    Gathering(Gathering),
+}
+
+/// The outcomes of the asks of one `Effect::Ask`, as far as they are known.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Gathering {
+    /// The sender's name for the asks.
+    pub tag: String,
+    /// The type of the receivers.
+    pub entity_type: String,
+    /// One for each ask.
+    pub outcomes: Vec<Option<AskOutcome>>,
 }
 
 /// A task and its progress.
@@ -62,6 +84,8 @@ pub struct Outbox {
     /// The rows of effects up to this number are written. The others follow at the end of the log entry, so that an effect
     /// that is delivered in the entry of its cause needs no row.
     written: u64,
+    /// The gatherings that have got outcomes since their rows were written.
+    answered: BTreeSet<u64>,
     /// Number of effects, by the root of their causal chain.
     by_root: HashMap<u32, usize>,
     /// The lowest number of a tell.
@@ -71,11 +95,49 @@ pub struct Outbox {
 }
 
 impl Delivery {
+    /// The receiver and the command of a tell or an ask.
+    pub fn tell(&self) -> Option<(&EntityKey, &Versioned)> {
+        match self {
+            Self::Tell { to, command } | Self::Ask { to, command, .. } => Some((to, command)),
+            Self::Task(_) | Self::Gathering(_) => None,
+        }
+    }
+
+    /// The place of the reply to an ask.
+    pub fn ask_place(&self) -> Option<AskPlace> {
+        if let Self::Ask { place, .. } = self { Some(*place) } else { None }
+    }
+
     fn payload_bytes(&self) -> usize {
         match self {
-            Self::Tell { command, .. } => command.bytes.len(),
+            Self::Tell { command, .. } | Self::Ask { command, .. } => command.bytes.len(),
             Self::Task(queued) => queued.task.payload.len(),
+            Self::Gathering(gathering) => gathering.outcomes.iter().flatten().map(AskOutcome::bytes).sum(),
         }
+    }
+}
+
+impl Gathering {
+    /// A gathering for `count` asks, without outcomes.
+    pub fn new(tag: String, entity_type: String, count: u16) -> Self {
+        Self { tag, entity_type, outcomes: vec![None; count.into()] }
+    }
+
+    /// Number of asks without an outcome.
+    pub fn missing(&self) -> usize {
+        self.outcomes.iter().filter(|outcome| outcome.is_none()).count()
+    }
+
+    /// Gives an ask its outcome. Returns `false` if it has one already.
+    pub fn fill(&mut self, index: usize, outcome: AskOutcome) -> bool {
+        let empty = self.outcomes.get_mut(index).filter(|known| known.is_none());
+        empty.map(|empty| *empty = Some(outcome)).is_some()
+    }
+
+    /// The replies for the sender. Call it when no outcome is missing.
+    pub fn into_replies(self) -> Replies {
+        let outcomes = self.outcomes.into_iter().flatten().collect();
+        Replies { tag: self.tag, entity_type: self.entity_type, outcomes }
     }
 }
 
@@ -113,8 +175,13 @@ impl Outbox {
         self.first_tell
     }
 
-    /// Writes the outbox rows of new effects.
+    /// Writes the outbox rows of new effects, and of gatherings with new outcomes.
     pub(super) fn write(&mut self, rows: &mut Overlay, last_number: u64) -> Result<(), Error> {
+        while let Some(number) = self.answered.pop_first() {
+            if let Some(gathering) = self.effects.get(&number) {
+                rows.replicated().put(keys::outbox(number), encode_in_buffer(gathering)?);
+            }
+        }
         for (number, outgoing) in self.effects.range(self.written + 1..) {
             rows.replicated().put_new(keys::outbox(*number), encode_in_buffer(outgoing)?);
         }
@@ -124,7 +191,7 @@ impl Outbox {
 
     pub(super) fn insert(&mut self, number: u64, outgoing: Outgoing) {
         *self.by_root.entry(outgoing.chain.root).or_default() += 1;
-        if matches!(outgoing.delivery, Delivery::Tell { .. }) {
+        if outgoing.delivery.tell().is_some() {
             self.first_tell = Some(self.first_tell.map_or(number, |first| first.min(number)));
         }
         self.payload_bytes += outgoing.delivery.payload_bytes();
@@ -137,7 +204,7 @@ impl Outbox {
         self.payload_bytes -= outgoing.delivery.payload_bytes();
         if self.first_tell == Some(number) {
             // Numbers only rise, so this search passes each job at most once.
-            let next = self.effects.range(number..).find(|(_, later)| matches!(later.delivery, Delivery::Tell { .. }));
+            let next = self.effects.range(number..).find(|(_, later)| later.delivery.tell().is_some());
             self.first_tell = next.map(|(number, _)| *number);
         }
         if number <= self.written {
@@ -150,6 +217,33 @@ impl Outbox {
                 self.by_root.remove(&root);
             }
         }
+    }
+
+    /// Removes an ask, and stores its outcome.
+    pub(super) fn settle_ask(&mut self, rows: &mut Overlay, number: u64, outcome: AskOutcome) {
+        if let Some(place) = self.effects.get(&number).and_then(|ask| ask.delivery.ask_place()) {
+            self.remove(rows, number);
+            self.store_outcome(place, outcome);
+        }
+    }
+
+    /// Does nothing if the gathering is gone.
+    pub(super) fn store_outcome(&mut self, place: AskPlace, outcome: AskOutcome) {
+        let bytes = outcome.bytes();
+        if let Some(Outgoing { delivery: Delivery::Gathering(gathering), .. }) = self.effects.get_mut(&place.gathering)
+            && gathering.fill(place.index.into(), outcome)
+        {
+            self.payload_bytes += bytes;
+            self.answered.extend((place.gathering <= self.written).then_some(place.gathering));
+        }
+    }
+
+    /// True if a gathering lacks only the outcomes of these asks. An owner relies on the changes that it has proposed
+    /// for the others, and one of those can have been refused.
+    pub(super) fn lacks_only(&self, gathering: u64, asks: &[u64]) -> bool {
+        let waiting = asks.iter().filter(|ask| self.effects.contains_key(ask)).count();
+        let found = self.effects.get(&gathering).map(|outgoing| &outgoing.delivery);
+        matches!(found, Some(Delivery::Gathering(found)) if found.missing() == waiting)
     }
 
     /// True if the outbox has reached this number of effects, or this size of their payloads.

@@ -3,11 +3,15 @@
 //! Each source shard has a watermark, below which all its tells are settled. The numbers above it are kept in memory. The
 //! watermark soon passes most of them, so only those that are left at a checkpoint become rows. The running hash covers
 //! each number as if it had its row at once, because replicas take their checkpoints at different times.
+//!
+//! ASKS-ARE-ANSWERED-ONCE: the record of an ask has its outcome. The watermark passes it only when the sender has that.
 
 use crate::replica::rows::{RowKind, decode, encode_in_buffer, keys, overlay::Overlay};
+use bytes::Bytes;
 use foldhash::HashMap;
-use quorate_entity::{__private::invariant, GroupId, ShardId};
+use quorate_entity::{__private::invariant, AskOutcome, GroupId, ShardId};
 use quorate_storage::Error;
+use smallvec::SmallVec;
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -18,8 +22,14 @@ pub struct ReceivedTells(HashMap<GroupId, ReceivedEffects>);
 struct ReceivedEffects {
     /// All effects with lower numbers have been received.
     below: u64,
-    /// The higher numbers that were received, each with `true` if it has a row.
-    numbers: BTreeMap<u64, bool>,
+    /// The higher numbers that were received.
+    numbers: BTreeMap<u64, Record>,
+}
+
+struct Record {
+    has_row: bool,
+    /// The encoded outcome of an ask; empty for a tell.
+    value: SmallVec<u8, 16>,
 }
 
 /// A shard whose tells have records here.
@@ -37,7 +47,8 @@ impl ReceivedTells {
             match keys::parse_received(&key) {
                 Some((source, 0)) => loaded.0.entry(source).or_default().below = decode(&value)?,
                 Some((source, number)) => {
-                    loaded.0.entry(source).or_default().numbers.insert(number, true);
+                    let record = Record { has_row: true, value: SmallVec::from(&value[..]) };
+                    loaded.0.entry(source).or_default().numbers.insert(number, record);
                 }
                 None => {}
             }
@@ -48,6 +59,21 @@ impl ReceivedTells {
     pub(super) fn has(&self, source: GroupId, number: u64) -> bool {
         let received = self.0.get(&GroupId(source.shard().0));
         received.is_some_and(|r| number < r.below || r.numbers.contains_key(&number))
+    }
+
+    /// The stored outcome of an ask.
+    pub fn outcome(&self, source: GroupId, number: u64) -> Option<AskOutcome> {
+        decode(&self.0.get(&GroupId(source.shard().0))?.numbers.get(&number)?.value).ok()
+    }
+
+    /// The source, the number and the encoded outcome of each ask.
+    pub fn outcomes(&self) -> Vec<(ShardId, u64, Bytes)> {
+        let records = self.0.iter().flat_map(|(source, of)| of.numbers.iter().map(move |record| (source, record)));
+        let asks = records.filter(|(_, (_, record))| !record.value.is_empty());
+        let mut all: Vec<_> =
+            asks.map(|(source, (number, ask))| (source.shard(), *number, Bytes::copy_from_slice(&ask.value))).collect();
+        all.sort_unstable();
+        all
     }
 
     /// For each other shard: the number below which all its tells were received, and the higher numbers that were.
@@ -77,12 +103,15 @@ impl ReceivedTells {
         source: GroupId,
         number: u64,
         done_below: u64,
+        outcome: Option<&AskOutcome>,
     ) -> Result<(), Error> {
         invariant!(!self.has(source, number), "EFFECTS-WITH-EVENTS: tell {number} of {source:?} takes effect again");
         let source = GroupId(source.shard().0);
         let received = self.0.entry(source).or_default();
-        received.numbers.entry(number).or_insert(false);
-        rows.running_hash.put(&keys::received(source, number), &[]);
+        let value = outcome.map(encode_in_buffer).transpose()?;
+        let value = value.map_or_else(SmallVec::new, |value| SmallVec::from(value.as_ref()));
+        rows.running_hash.put(&keys::received(source, number), &value);
+        received.numbers.entry(number).or_insert(Record { has_row: false, value });
         self.raise_watermark(rows, source, done_below)
     }
 
@@ -98,7 +127,7 @@ impl ReceivedTells {
         }
         received.below = done_below;
         while let Some(passed) = received.numbers.first_entry().filter(|first| *first.key() < done_below) {
-            let (number, has_row) = passed.remove_entry();
+            let (number, Record { has_row, .. }) = passed.remove_entry();
             let key = keys::received(source, number);
             rows.running_hash.delete(&key);
             if has_row {
@@ -112,9 +141,9 @@ impl ReceivedTells {
     /// Gives each number above a watermark its row. Call this before anything reads those rows.
     pub fn write(&mut self, rows: &mut Overlay) {
         for (source, received) in &mut self.0 {
-            for (number, has_row) in received.numbers.iter_mut().filter(|(_, has_row)| !**has_row) {
-                rows.local().put_new(keys::received(*source, *number), b"");
-                *has_row = true;
+            for (number, record) in received.numbers.iter_mut().filter(|(_, record)| !record.has_row) {
+                rows.local().put_new(keys::received(*source, *number), &record.value[..]);
+                record.has_row = true;
             }
         }
     }
@@ -157,7 +186,7 @@ mod tests {
                 let place = LogPlace { term: 1, index, entry_hash: 0 };
                 state.begin(place);
                 if !is_known {
-                    state.received.add(&mut state.overlay, SOURCE, number, done_below).unwrap();
+                    state.received.add(&mut state.overlay, SOURCE, number, done_below, None).unwrap();
                     receive_with_rows(&mut model, number, done_below);
                     assert_eq!(state.overlay.get(&keys::received(SOURCE, number)).unwrap(), None);
                 }

@@ -18,6 +18,8 @@ use std::{
 
 /// The first byte of an encoded [`super::Item::Change`].
 pub(super) const CHANGE_TAG: u8 = 0;
+/// The first byte of an encoded [`super::Item::Changes`].
+pub(super) const CHANGES_TAG: u8 = 21;
 
 #[derive(Debug, Deserialize)]
 pub struct ChangeRef<'a, K = EntityKey> {
@@ -129,15 +131,29 @@ pub enum EffectRef<'a> {
     DeadLetter { task: Task, attempts: u32, error: String },
     Retire,
     TaskLetter { task: Task, attempts: u32, error: String },
+    Gather { tag: String, entity_type: String, count: u16 },
+    /// Takes the place of an effect that a later change of the same item has decided.
+    #[serde(skip)]
+    Decided,
 }
 
 impl<'a> ChangeRef<'a> {
     /// Decodes an item if it is an [`super::Item::Change`]. `key_of` can share a key that is in memory already.
     pub fn of(item: &'a [u8], key_of: impl FnOnce(KeyRef<'a>) -> EntityKey) -> Result<Option<Self>, codec::Error> {
         let Some(change) = item.strip_prefix(&[CHANGE_TAG]) else { return Ok(None) };
-        let ChangeRef::<KeyRef<'a>> { key, base_version, at_ms, events, effects, cause, chain, answer, decoded } =
-            wire::decode_borrowed("log item", change)?;
-        Ok(Some(Self { key: key_of(key), base_version, at_ms, events, effects, cause, chain, answer, decoded }))
+        Ok(Some(Self::with_key(wire::decode_borrowed("log item", change)?, key_of)))
+    }
+
+    /// Like [`ChangeRef::of`], for an [`super::Item::Changes`].
+    pub fn all_of(item: &'a [u8], key_of: impl Fn(KeyRef<'a>) -> EntityKey) -> Result<Option<Vec<Self>>, codec::Error> {
+        let Some(changes) = item.strip_prefix(&[CHANGES_TAG]) else { return Ok(None) };
+        let changes: Vec<_> = wire::decode_borrowed("log item", changes)?;
+        Ok(Some(changes.into_iter().map(|change| Self::with_key(change, &key_of)).collect()))
+    }
+
+    fn with_key(change: ChangeRef<'a, KeyRef<'a>>, key_of: impl FnOnce(KeyRef<'a>) -> EntityKey) -> Self {
+        let ChangeRef { key, base_version, at_ms, events, effects, cause, chain, answer, decoded } = change;
+        Self { key: key_of(key), base_version, at_ms, events, effects, cause, chain, answer, decoded }
     }
 
     /// See [`quorate_entity::Effect::start_version`].

@@ -7,7 +7,7 @@
 use super::standing::Stored;
 use crate::{
     replica::{
-        applied::{Delivery, Outgoing, Timer, checkpointed_index},
+        applied::{Outgoing, Timer, checkpointed_index},
         entry::{self, Item},
         registry::{Registry, partial::marked_loss, reading::StateReading},
         rows::{RowKind, decode, keys, overlay::Overlay},
@@ -86,8 +86,8 @@ impl<'a> Sampler<'a> {
             self.check_command(&entity, &command);
         }
         for (_, outgoing) in first(RowKind::Outbox)? {
-            if let Delivery::Tell { to, command } = decode::<Outgoing>(&outgoing)?.delivery {
-                self.check_command(&to, &command);
+            if let Some((to, command)) = decode::<Outgoing>(&outgoing)?.delivery.tell() {
+                self.check_command(to, command);
             }
         }
         Ok(())
@@ -100,8 +100,7 @@ impl<'a> Sampler<'a> {
         for index in (entries.start.max(checkpoint + 1)..entries.end).rev().take(count) {
             let command = stored_command(&**self.storage, group, index);
             let items = command.and_then(|command| entry::unpack(&command).ok()).map(|(_, items)| items);
-            for item in items.unwrap_or_default() {
-                let Item::Change(change) = item else { continue };
+            for change in items.iter().flatten().flat_map(Item::changes) {
                 let Some(known) = self.registry.entity_type(&change.key.entity_type) else { continue };
                 self.check_placement(known.name(), &change.key, group);
                 if self.decoded.contains(known.name()) {

@@ -156,6 +156,12 @@ impl AppCode {
         Call(Way::HandedOff { shared, number, _thread: thread })
     }
 
+    /// False while calls of this code are handed off, because it is new or was slow.
+    pub fn is_quick(&self, code: &Code) -> bool {
+        let is_quick = |state: &State| state.records.get(code).is_some_and(|record| record.calls_to_hand_off == 0);
+        self.0.as_ref().is_none_or(|shared| is_quick(&shared.state.lock()))
+    }
+
     /// Awaits a future whose polls may block. It must be all that its task does.
     pub async fn drive<T>(&self, code: &Code, entity: &EntityKey, future: impl Future<Output = T>) -> T {
         let mut future = pin!(future);

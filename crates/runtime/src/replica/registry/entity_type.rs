@@ -86,7 +86,8 @@ pub trait EntityType: Send + Sync + 'static {
     fn partly_read(&self, command: &Versioned) -> Option<PartlyRead>;
     /// True if this build reads two commands as equal.
     fn is_same_command(&self, a: &Versioned, b: &Versioned) -> bool;
-    fn decide(&self, state: &State, command: &Versioned, context: &Context<'_>) -> Result<Decided, Unavailable>;
+    /// Without `may_ask`, this calls `Entity::decide_without_asks`.
+    fn decide(&self, state: &State, command: &Versioned, context: &Context<'_>, may_ask: bool) -> Result<Decided, Unavailable>;
     /// Applies the events that [`EntityType::decide`] returned.
     fn evolve_decided(&self, state: &mut State, events: &Events) -> Result<(), codec::Error>;
     /// Like [`EntityType::evolve_decided`], for the last use of the events.

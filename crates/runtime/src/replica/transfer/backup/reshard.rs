@@ -4,7 +4,8 @@
 //! follow those of the shards before it.
 //!
 //! Effects are sent on only if their receiver does not have them yet. So the new shards need no record of what the old
-//! ones have received. That is known at the end, so effects wait until then. There are few of them.
+//! ones have received. That is known at the end, so effects wait until then. There are few of them. The
+//! outcome of an ask that was received goes to its gathering.
 //!
 //! The result depends only on the backup and the number of shards, so a restore can be repeated and continues.
 
@@ -18,10 +19,10 @@ use crate::replica::{
     rows::{RowKind, decode, encode, keys},
 };
 use bytes::Bytes;
-use quorate_entity::{ClusterId, EntityKey, GroupId, ShardId};
+use quorate_entity::{AskOutcome, ClusterId, EntityKey, GroupId, ShardId};
 use quorate_storage::Error;
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeMap, HashMap},
     sync::Arc,
 };
 
@@ -46,8 +47,8 @@ pub struct Reshard {
     heads: Vec<ShardHead>,
     /// The number of old chunks since all new ones were sent.
     unflushed: usize,
-    /// Effects that wait for delivery, with the index of their old shard and their number there.
-    outbox: Vec<(usize, u64, Outgoing)>,
+    /// Effects that wait for delivery, by the index of their old shard and their number there.
+    outbox: BTreeMap<(usize, u64), Outgoing>,
 }
 
 #[derive(Default)]
@@ -62,7 +63,8 @@ struct OldShard {
 #[derive(Default)]
 struct Received {
     below: u64,
-    numbers: BTreeSet<u64>,
+    /// An ask has its outcome.
+    numbers: BTreeMap<u64, Option<AskOutcome>>,
 }
 
 #[derive(Default)]
@@ -100,7 +102,7 @@ impl Reshard {
             new: (0..shards).map(|_| NewShard::default()).collect(),
             heads,
             unflushed: 0,
-            outbox: Vec::new(),
+            outbox: BTreeMap::new(),
         }
     }
 
@@ -130,12 +132,8 @@ impl Reshard {
     /// The last chunks, after all old shards.
     pub fn finish(&mut self) -> Result<Vec<NewChunk>, Error> {
         let mut full = Vec::new();
-        for (old, number, outgoing) in std::mem::take(&mut self.outbox) {
-            if let Delivery::Tell { to, .. } = &outgoing.delivery
-                && self.has_received(to, old, number)
-            {
-                continue;
-            }
+        self.drop_received();
+        for ((old, number), outgoing) in std::mem::take(&mut self.outbox) {
             let shard = self.shard_of(&outgoing.from)?;
             let key = keys::outbox(self.old[old].effects_before + number).into_vec();
             let value = encode(&self.renumbered(old, outgoing))?;
@@ -179,7 +177,7 @@ impl Reshard {
                 (entity, key, encode(&letter)?.into())
             }
             Some(RowKind::Outbox) => {
-                self.outbox.push((old, number()?, decode(&value)?));
+                self.outbox.insert((old, number()?), decode(&value)?);
                 return Ok(None);
             }
             Some(RowKind::Received) => {
@@ -187,7 +185,7 @@ impl Reshard {
                 let received = self.old[old].received.entry(source).or_default();
                 match number {
                     0 => received.below = decode(&value)?,
-                    number => received.numbers.extend([number]),
+                    number => _ = received.numbers.insert(number, decode(&value).ok()),
                 }
                 return Ok(None);
             }
@@ -203,16 +201,38 @@ impl Reshard {
         shard.map(|shard| usize::from(shard.0)).map_err(|why| Error::Refused { detail: why.to_string() })
     }
 
-    fn has_received(&self, receiver: &EntityKey, source: usize, number: u64) -> bool {
+    /// Removes the tells and asks that their receivers have.
+    fn drop_received(&mut self) {
+        let received = |(&(old, number), outgoing): (&(usize, u64), &Outgoing)| {
+            Some((old, number, self.received(outgoing.delivery.tell()?.0, old, number)?))
+        };
+        for (old, number, outcome) in self.outbox.iter().filter_map(received).collect::<Vec<_>>() {
+            if let Some(place) = self.outbox.remove(&(old, number)).and_then(|removed| removed.delivery.ask_place())
+                && let Some(Outgoing { delivery: Delivery::Gathering(gathering), .. }) =
+                    self.outbox.get_mut(&(old, place.gathering))
+            {
+                gathering.fill(place.index.into(), outcome);
+            }
+        }
+    }
+
+    /// `None` if the receiver does not have the effect. Only an ask has another outcome than `Lost`.
+    fn received(&self, receiver: &EntityKey, source: usize, number: u64) -> Option<AskOutcome> {
         // No tell has reached a receiver without a shard.
-        let Ok(shard) = self.registry.shard_of(receiver, self.old.len() as u16) else { return false };
-        let received = self.old[usize::from(shard.0)].received.get(&GroupId(source as u16));
-        received.is_some_and(|received| number < received.below || received.numbers.contains(&number))
+        let shard = self.registry.shard_of(receiver, self.old.len() as u16).ok()?;
+        let received = self.old[usize::from(shard.0)].received.get(&GroupId(source as u16))?;
+        match received.numbers.get(&number) {
+            Some(outcome) => Some(outcome.clone().unwrap_or(AskOutcome::Lost)),
+            None => (number < received.below).then_some(AskOutcome::Lost),
+        }
     }
 
     fn renumbered(&self, old: usize, mut outgoing: Outgoing) -> Outgoing {
-        if let Delivery::Task(task) = &mut outgoing.delivery {
-            task.first_number = task.first_number.map(|first| first + self.old[old].effects_before);
+        let offset = self.old[old].effects_before;
+        match &mut outgoing.delivery {
+            Delivery::Task(task) => task.first_number = task.first_number.map(|first| first + offset),
+            Delivery::Ask { place, .. } => place.gathering += offset,
+            Delivery::Tell { .. } | Delivery::Gathering(_) => {}
         }
         outgoing
     }

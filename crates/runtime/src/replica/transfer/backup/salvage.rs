@@ -9,7 +9,7 @@ use super::TypeVersions;
 use crate::{
     replica::{
         ShardMachine,
-        applied::{AppliedState, Delivery, Outgoing, Timer},
+        applied::{AppliedState, Outgoing, Timer},
         integrity::standing::Stored,
         rows::{RowKind, decode, keys},
     },
@@ -101,7 +101,7 @@ impl Survey {
             decode(value).map(|timer: Timer| add_command(&timer.entity, &timer.command))
         })?;
         for Outgoing { delivery, .. } in state.outbox.values() {
-            if let Delivery::Tell { to, command } = delivery {
+            if let Some((to, command)) = delivery.tell() {
                 add_command(to, command);
             }
         }

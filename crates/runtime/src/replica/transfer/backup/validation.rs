@@ -3,12 +3,12 @@
 
 use super::types::{Pairs, ShardHead, decode_chunk};
 use crate::replica::{
-    applied::{Delivery, EntityRecord, EventRecord, Outgoing, Timer, dead_letters::DeadLetter},
+    applied::{EntityRecord, EventRecord, Outgoing, Timer, dead_letters::DeadLetter},
     entry::Kept,
     rows::{RowKind, decode, keys},
 };
 use bytes::Bytes;
-use quorate_entity::EntityKey;
+use quorate_entity::{AskOutcome, EntityKey};
 
 /// The pairs of a chunk; `None` if one of them does not belong to the shard that the head describes.
 pub fn read_chunk(head: &ShardHead, chunk: &[u8]) -> Option<Pairs> {
@@ -36,7 +36,7 @@ fn is_valid(head: &ShardHead, key: &[u8], value: &Bytes) -> bool {
         Some(RowKind::Outbox) => is_effect && decode::<Outgoing>(value).is_ok_and(|outgoing| is_sendable(&outgoing)),
         Some(RowKind::Received) => match keys::parse_received(key) {
             Some((_, 0)) => decode::<u64>(value).is_ok(),
-            found => found.is_some() && value.is_empty(),
+            found => found.is_some() && (value.is_empty() || decode::<AskOutcome>(value).is_ok()),
         },
         Some(RowKind::Timer) => {
             let is_timer = keys::parse_timer(key).is_some_and(|(_, number)| number <= head.timers);
@@ -68,12 +68,8 @@ fn has_id(entity: &EntityKey) -> bool {
 }
 
 fn is_sendable(outgoing: &Outgoing) -> bool {
-    let to = match &outgoing.delivery {
-        // A tell to an unknown type is refused by its receiver.
-        Delivery::Tell { to, .. } => has_id(to),
-        Delivery::Task(_) => true,
-    };
-    to && is_name(&outgoing.from)
+    // A tell to an unknown type is refused by its receiver.
+    outgoing.delivery.tell().is_none_or(|(to, _)| has_id(to)) && is_name(&outgoing.from)
 }
 
 fn is_settable(timer: &Timer) -> bool {

@@ -55,6 +55,11 @@ impl AppliedState {
         if let Some(versions) = self.overlay.get(keys::ERASED_VERSIONS)? {
             rows.push((Bytes::from_static(keys::ERASED_VERSIONS), Some(versions)));
         }
+        // The outcomes of asks may be too large for one row.
+        for (parent, number, outcome) in self.received.outcomes() {
+            let key = |source: ShardId| Bytes::copy_from_slice(&keys::received(GroupId(source.0), number));
+            rows.extend(of.children(parent).map(|source| (key(source), Some(outcome.clone()))));
+        }
         rows.push((Bytes::from_static(keys::INHERITANCE), Some(encode(&inheritance)?.into())));
         Ok(rows)
     }
@@ -71,8 +76,10 @@ impl AppliedState {
             // Any child of that parent may have the sender.
             for source in of.children(parent).map(|child| GroupId(child.0)) {
                 self.overlay.replicated().put(keys::received(source, 0), encode(&below)?);
-                for number in &numbers {
-                    self.overlay.replicated().put(keys::received(source, *number), Bytes::new());
+                for key in numbers.iter().map(|number| keys::received(source, *number)) {
+                    if self.overlay.get(&key)?.is_none() {
+                        self.overlay.replicated().put(key, Bytes::new());
+                    }
                 }
             }
         }

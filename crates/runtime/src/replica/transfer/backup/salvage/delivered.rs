@@ -4,10 +4,10 @@ use super::{Replayed, corrupt, for_each_entry};
 use crate::{
     replica::{
         applied::{Delivery, Outgoing},
-        entry::{self, Change, Item, Proposal},
+        entry::{self, Item, Proposal},
     },
     replication::EntryKind,
-    request::CausalChain,
+    request::{CausalChain, Cause},
 };
 use quorate_entity::{Effect, EntityKey};
 use quorate_storage::{Error, Storage};
@@ -23,8 +23,10 @@ pub fn delivered_tells(
     let (mut delivered, mut used) = (HashSet::<u64>::new(), 0_u64);
     for_each_item(storage, replica, |item| {
         used += item.effect_numbers();
-        if let Item::EffectsDone(numbers) = item {
-            delivered.extend(numbers);
+        match (&item, item.changes().first().map(|change| &change.cause)) {
+            (Item::EffectsDone(numbers), _) | (_, Some(Cause::Replies { remote: numbers, .. })) => delivered.extend(numbers),
+            (Item::Replies(outcomes), _) => delivered.extend(outcomes.iter().map(|(number, _)| number)),
+            _ => {}
         }
     })?;
     // The log does not have the numbers of effects, but the state has the last one.
@@ -33,14 +35,15 @@ pub fn delivered_tells(
     for_each_item(storage, replica, |item| {
         let left = used;
         used -= item.effect_numbers();
-        let (Item::Change(Change { key, effects, .. }), Some(before)) = (item, last.checked_sub(left)) else { return };
-        for (number, effect) in (before + 1..).zip(effects) {
+        let Some(before) = last.checked_sub(left) else { return };
+        let effects = item.changes().iter().flat_map(|change| change.effects.iter().map(|effect| (&change.key, effect)));
+        for (number, (key, effect)) in (before + 1..).zip(effects) {
             if let Effect::Tell { entity_type, id, command } = effect
-                && let Ok(to) = EntityKey::new(entity_type, id)
+                && let Ok(to) = EntityKey::new(entity_type.as_str(), id.as_str())
                 && delivered.contains(&number)
                 && wanted(&to, number)
             {
-                let delivery = Delivery::Tell { to, command };
+                let delivery = Delivery::Tell { to, command: command.clone() };
                 found.push((number, Outgoing { from: key.clone(), delivery, chain: CausalChain::default() }));
             }
         }
