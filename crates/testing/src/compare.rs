@@ -1,7 +1,7 @@
 //! Compares decisions, whose types need not implement `PartialEq`.
 
 use quorate_entity::{
-    Decision, Effect, Entity, TimedTask, Versioned,
+    Asks, Decision, Effect, Entity, TimedTask, Versioned,
     compare::{same, text},
 };
 use std::collections::BTreeMap;
@@ -40,6 +40,12 @@ impl EffectTypes {
         let mut effect = effect.clone();
         let (text, bytes) = match &mut effect {
             Effect::Tell { entity_type, command, .. } => (of_command(entity_type, command), &mut command.bytes),
+            Effect::Ask(Asks { entity_type, commands, .. }) => {
+                for (_, command) in commands {
+                    make_comparable(of_command(entity_type, command), &mut command.bytes);
+                }
+                return effect;
+            }
             Effect::Schedule { command, .. } => (of_command(E::TYPE, command), &mut command.bytes),
             Effect::Task(task)
             | Effect::TimedTask(TimedTask { task, .. })
@@ -48,6 +54,7 @@ impl EffectTypes {
                 (self.payloads.get(&task.handler).map(|text| text(&task.payload)), &mut task.payload)
             }
             Effect::CancelSchedule { .. }
+            | Effect::Gather { .. }
             | Effect::Erase
             | Effect::ForgetHistory
             | Effect::StartVersion(_)
@@ -55,11 +62,7 @@ impl EffectTypes {
                 return effect;
             }
         };
-        match text {
-            Some(text) => *bytes = text.into_bytes(),
-            // The receiver is not registered, so any order may be that of a hash map.
-            None => bytes.sort_unstable(),
-        }
+        make_comparable(text, bytes);
         effect
     }
 }
@@ -85,5 +88,14 @@ pub fn describe<E: Entity>(decision: &Decision<E>) -> String {
         Decision::Accept { events, effects, reply } => {
             format!("events {}, reply {}, effects {effects:?}", text(events), text(reply))
         }
+    }
+}
+
+/// Replaces an encoded value with its text, if its type is known.
+fn make_comparable(text: Option<String>, bytes: &mut Vec<u8>) {
+    match text {
+        Some(text) => *bytes = text.into_bytes(),
+        // The receiver is not registered, so any order may be that of a hash map.
+        None => bytes.sort_unstable(),
     }
 }

@@ -5,7 +5,7 @@
 
 use crate::compare::{EffectTypes, describe, same_decision_in_any_order};
 use quorate_entity::{
-    Context, Decision, Effect, Entity, EntityKey, Versioned, codec,
+    AskOutcome, Context, Decision, Effect, Entity, EntityKey, Versioned, codec,
     compare::{same, text},
     decode_command, decode_event, version_floor_after_erasure, wire,
 };
@@ -40,6 +40,10 @@ pub struct Input<'a> {
     pub command: &'a Versioned,
     pub now_ms: u64,
     pub random: u64,
+    /// True if another entity waits for the reply.
+    pub is_ask: bool,
+    /// False if the entity must decide without asks.
+    pub stores_asks: bool,
     pub registry: &'a Registry,
     pub effect_types: &'a EffectTypes,
 }
@@ -112,10 +116,19 @@ impl<E: Entity> AnyEntities for Entities<E> {
             Decision::Accept { events, effects, reply } => (events, effects, reply),
             Decision::Reject(reason) => {
                 let rejection = read_back::<E, _>(key, "rejection", &reason)?;
+                if input.is_ask {
+                    check_outcome(key, &AskOutcome::Rejected(rejection.clone()))?;
+                }
                 return Ok(Handled::Rejected { rejection, reason: reason.to_string() });
             }
         };
         let (encoded, reply) = (encode_events::<E>(key, &events)?, read_back::<E, _>(key, "reply", &reply)?);
+        if input.is_ask {
+            check_outcome(key, &AskOutcome::Replied(reply.clone()))?;
+        }
+        if !input.stores_asks && effects.iter().any(|effect| matches!(effect, Effect::Ask(_))) {
+            return Err(Problem::Defect(format!("{key} has decided an ask in a world that cannot store asks")));
+        }
         let checked = effects.iter().try_for_each(|effect| input.registry.check_effect(key, effect));
         checked.map_err(|detail| Problem::Defect(format!("an effect of {key} cannot be carried out: {detail}")))?;
         let bytes = wire::encode_any_size("decision", &(key, &encoded, &effects)).map_or(0, |bytes| bytes.len());
@@ -172,7 +185,8 @@ impl<E: Entity> Stored<E> {
     fn decide(&self, input: &Input<'_>, context: &Context<'_>) -> Result<Decision<E>, Problem> {
         let key = input.key;
         let decide = |state: &E::State| match decode_command::<E>(input.command) {
-            Ok(command) => Ok(E::decide(state, command, context)),
+            Ok(command) if input.stores_asks => Ok(E::decide(state, command, context)),
+            Ok(command) => Ok(E::decide_without_asks(state, command, context)),
             Err(error) => Err(undecodable::<E::Command>(key, "command", &error)),
         };
         let (first, second) = (decide(&self.state)?, decide(&self.reloaded)?);
@@ -321,6 +335,10 @@ fn read_back<E: Entity, T: Serialize + DeserializeOwned>(
         }
         error => undecodable::<T>(key, what, &error),
     })
+}
+
+fn check_outcome(key: &EntityKey, outcome: &AskOutcome) -> Result<(), Problem> {
+    outcome.check().map_err(|detail| Problem::Refused(Unavailable::InvalidDecision { key: key.to_string(), detail }))
 }
 
 fn too_large(key: &EntityKey, bytes: usize, limit: usize) -> Problem {

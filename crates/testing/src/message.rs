@@ -2,7 +2,7 @@
 
 use quorate_entity::{Entity, EntityKey, Task, Versioned, decode_command};
 
-/// A tell, a timer, a task or the outcome of a task that waits in a [`World`](crate::World).
+/// A tell, an ask, the replies to asks, a timer, a task or the outcome of a task that waits in a [`World`](crate::World).
 #[derive(Debug, Clone)]
 pub struct Message {
     pub(crate) sender: EntityKey,
@@ -20,6 +20,18 @@ pub(crate) enum Content {
         to: EntityKey,
         command: Versioned,
     },
+    Ask {
+        to: EntityKey,
+        command: Versioned,
+        tag: String,
+        id: AskId,
+    },
+    /// `command` is the result of `Entity::replied`.
+    Replies {
+        tag: String,
+        command: Versioned,
+        gathering: u64,
+    },
     Timer {
         name: String,
         command: Versioned,
@@ -31,6 +43,15 @@ pub(crate) enum Content {
         command: Versioned,
         error: Option<String>,
     },
+}
+
+/// Identifies one ask in its world.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct AskId {
+    /// The number that the asks of one effect share.
+    pub gathering: u64,
+    /// The position among those asks.
+    pub index: usize,
 }
 
 /// A task and its progress.
@@ -47,11 +68,11 @@ pub(crate) struct Queued {
     pub is_unreachable: bool,
 }
 
-/// A tell or a task that was given up.
+/// A message that was given up.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct DeadLetter {
-    /// The tell or the task.
+    /// The tell, the ask, the replies or the task.
     pub message: Message,
     /// The reason why it was given up.
     pub error: String,
@@ -67,11 +88,13 @@ impl Message {
         &self.sender
     }
 
-    /// The entity that gets the command. Timers and the outcomes of tasks return to their sender.
+    /// The entity that gets the command. Replies, timers and the outcomes of tasks return to their sender.
     pub fn receiver(&self) -> &EntityKey {
         match &self.content {
-            Content::Tell { to, .. } => to,
-            Content::Timer { .. } | Content::Task(_) | Content::Outcome { .. } => &self.sender,
+            Content::Tell { to, .. } | Content::Ask { to, .. } => to,
+            Content::Replies { .. } | Content::Timer { .. } | Content::Task(_) | Content::Outcome { .. } => {
+                &self.sender
+            }
         }
     }
 
@@ -93,16 +116,18 @@ impl Message {
 
     pub(crate) fn encoded_command(&self) -> Option<&Versioned> {
         match &self.content {
-            Content::Tell { command, .. } | Content::Timer { command, .. } | Content::Outcome { command, .. } => {
-                Some(command)
-            }
+            Content::Tell { command, .. }
+            | Content::Ask { command, .. }
+            | Content::Replies { command, .. }
+            | Content::Timer { command, .. }
+            | Content::Outcome { command, .. } => Some(command),
             Content::Task(_) => None,
         }
     }
 
-    /// The sender and the receiver, if this is a tell.
+    /// The sender and the receiver, if this is a tell or an ask.
     pub(crate) fn pair(&self) -> Option<(&EntityKey, &EntityKey)> {
-        if let Content::Tell { to, .. } = &self.content { Some((&self.sender, to)) } else { None }
+        matches!(self.content, Content::Tell { .. } | Content::Ask { .. }).then(|| (&self.sender, self.receiver()))
     }
 
     pub(crate) fn is_timer(&self, entity: &EntityKey, wanted: &str) -> bool {
@@ -114,6 +139,8 @@ impl Message {
         let sender = &self.sender;
         match &self.content {
             Content::Tell { to, .. } => format!("tell from {sender} to {to}"),
+            Content::Ask { to, tag, .. } => format!("ask `{tag}` from {sender} to {to}"),
+            Content::Replies { tag, .. } => format!("replies to `{tag}` of {sender}"),
             Content::Timer { name, .. } => format!("timer `{name}` of {sender}"),
             Content::Task(queued) => format!("task `{}` of {sender}", queued.task.handler),
             Content::Outcome { task, .. } => format!("outcome of task `{}` of {sender}", task.task.handler),

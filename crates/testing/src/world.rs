@@ -1,5 +1,6 @@
 //! [`World`]: its setup, its commands and its reads.
 
+mod asks;
 mod delivery;
 mod tasks;
 mod time;
@@ -26,11 +27,11 @@ use std::{
     time::Duration,
 };
 
-/// Runs entities with their tells, timers and tasks in one thread, in virtual time.
+/// Runs entities with their tells, asks, timers and tasks in one thread, in virtual time.
 ///
 /// Effects wait until the test calls [`World::settle`], [`World::advance`] or a method like them. The seed then chooses
-/// the order of all that is due. Tells from one entity to another stay in order, as in a cluster. The same seed and the
-/// same calls give the same steps.
+/// the order of all that is due. Tells and asks from one entity to another stay in order, as in a cluster. The same seed
+/// and the same calls give the same steps.
 ///
 /// A world refuses the commands that a cluster refuses, and gives up the same effects. It panics if
 ///
@@ -54,6 +55,10 @@ pub struct World {
     entities: BTreeMap<&'static str, Box<dyn AnyEntities>>,
     handlers: BTreeMap<String, tasks::Handler>,
     tasks_queued: u64,
+    stores_asks: bool,
+    /// By their number.
+    gatherings: BTreeMap<u64, asks::Gathering>,
+    gatherings_begun: u64,
     /// Oldest first.
     messages: Vec<Message>,
     timers: Vec<Message>,
@@ -81,6 +86,9 @@ impl World {
             entities: BTreeMap::new(),
             handlers: BTreeMap::new(),
             tasks_queued: 0,
+            stores_asks: true,
+            gatherings: BTreeMap::new(),
+            gatherings_begun: 0,
             messages: Vec::new(),
             timers: Vec::new(),
             dead_letters: Vec::new(),
@@ -116,7 +124,8 @@ impl World {
         self
     }
 
-    /// Lets the seed delay each tell by up to `max`, so that timers can overtake it. By default, tells take no time.
+    /// Lets the seed delay each tell, each ask and the replies by up to `max`, so that timers can overtake them. By
+    /// default, they take no time.
     pub fn delay_tells(mut self, max: Duration) -> Self {
         self.tell_delay_max_ms = millis(max);
         self
@@ -149,7 +158,7 @@ impl World {
         if self.messages.len() >= self.options.outbox {
             return Err(Unavailable::Overloaded { limit: "shard.outbox".into() }.into());
         }
-        match self.command(format!("ask {key}"), &key, &command, 0)? {
+        match self.command(format!("ask {key}"), &key, &command, 0, false)? {
             Handled::Accepted { reply, .. } => Ok(self.require(codec::decode_as::<E, E::Reply>("reply", &reply))),
             Handled::Rejected { rejection, .. } => {
                 Err(AskError::Rejected(self.require(codec::decode_as::<E, E::Rejection>("rejection", &rejection))))
@@ -203,7 +212,8 @@ impl World {
         self.stored::<E>(id).map_or(0, |stored| stored.version)
     }
 
-    /// Describes each tell, timer and task outcome that its receiver has rejected. A cluster drops those silently.
+    /// Describes each tell, timer, task outcome and command with replies that its receiver has rejected. A cluster drops
+    /// those silently. A rejected ask is not among them, because its sender gets the rejection.
     pub fn rejections(&self) -> &[String] {
         &self.rejections
     }

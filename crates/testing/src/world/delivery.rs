@@ -5,7 +5,7 @@ use crate::{
     entities::{Handled, Input, Problem},
     message::{Content, DeadLetter, Message},
 };
-use quorate_entity::{Effect, EntityKey, TimedTask, Versioned};
+use quorate_entity::{AskOutcome, Effect, EntityKey, TimedTask, Versioned};
 use quorate_runtime::cluster::Unavailable;
 use rand::RngExt;
 
@@ -16,12 +16,14 @@ const REFUSED_WAIT_MIN_MS: u64 = 5;
 const REFUSED_WAIT_MAX_MS: u64 = 2000;
 
 impl World {
-    /// The tells, tasks and task outcomes that wait, oldest first.
+    /// The tells, asks, replies, tasks and task outcomes that wait, oldest first.
     pub fn messages(&self) -> &[Message] {
         &self.messages
     }
 
     /// Like [`World::messages`], for a test that holds back, reorders, repeats or loses messages.
+    ///
+    /// The receiver decides each copy of a tell. It decides an ask, or the command with the replies, only once.
     pub fn messages_mut(&mut self) -> &mut Vec<Message> {
         &mut self.messages
     }
@@ -41,7 +43,7 @@ impl World {
         self.carry_out(message, self.messages.len());
     }
 
-    /// The tells and tasks that were given up, oldest first.
+    /// The tells, asks, replies and tasks that were given up, oldest first.
     pub fn dead_letters(&self) -> &[DeadLetter] {
         &self.dead_letters
     }
@@ -58,9 +60,16 @@ impl World {
     }
 
     /// Deletes all dead letters, as an operator can. The entity of a task learns of it through `task_discarded`.
+    /// The outcome of an ask is `NoReply::Lost`.
     pub fn discard_dead_letters(&mut self) {
         for DeadLetter { message, .. } in std::mem::take(&mut self.dead_letters) {
             self.begin(format!("discard the dead {}", message.label()));
+            if let Content::Ask { id, .. } = message.content {
+                self.end_ask(id, AskOutcome::Lost);
+            }
+            if let Content::Replies { gathering, .. } = message.content {
+                self.gatherings.remove(&gathering);
+            }
             let entity_type = self.registry.entity_type(&message.sender.entity_type);
             let (Some(task), Some(entity_type)) = (message.task(), entity_type) else { continue };
             if let Some(command) = self.require(entity_type.task_discarded(&task.handler, &task.tag)) {
@@ -73,22 +82,18 @@ impl World {
     /// `place` is the position among the messages to which a refused one returns.
     pub(super) fn carry_out(&mut self, message: Message, place: usize) {
         let Some(command) = message.encoded_command() else { return self.attempt(message) };
+        if self.is_repeat(&message) {
+            return self.begin(format!("{}: a repeat, which is not decided again", message.label()));
+        }
         if message.chain > self.options.chain_max {
             let limit = self.options.chain_max;
             let why = format!("it follows {limit} effects in a row that one command has led to (`shard.chain_max`)");
             self.begin(message.label());
             return self.give_up(message, why);
         }
-        match self.command(message.label(), message.receiver(), command, message.chain) {
-            Ok(handled) => {
-                if let Handled::Rejected { reason, .. } = handled {
-                    self.rejections.push(format!("{}: {reason}", message.label()));
-                }
-                if let Content::Outcome { error: Some(error), .. } = &message.content {
-                    let error = error.clone();
-                    self.give_up(message, error);
-                }
-            }
+        let is_ask = matches!(message.content, Content::Ask { .. });
+        match self.command(message.label(), message.receiver(), command, message.chain, is_ask) {
+            Ok(handled) => self.end_delivery(message, handled),
             Err(refusal) => self.retry_later(message, place, &refusal),
         }
     }
@@ -100,6 +105,7 @@ impl World {
         key: &EntityKey,
         command: &Versioned,
         chain: u32,
+        is_ask: bool,
     ) -> Result<Handled, Unavailable> {
         let (elapsed, now_ms) = (self.elapsed(), self.now_ms.saturating_add(self.skew_ms(key)));
         let Some(entities) = self.entities.get_mut(&*key.entity_type) else {
@@ -110,7 +116,9 @@ impl World {
         let (describe, shown) = (entities.describer(), command.clone());
         self.steps.begin(elapsed, move || format!("{label}: {}", (describe.command)(&shown)));
         let (registry, effect_types) = (&self.registry, &self.effect_types);
-        let input = Input { key, command, now_ms, random: self.random.random(), registry, effect_types };
+        let random = self.random.random();
+        let input =
+            Input { key, command, now_ms, random, is_ask, stores_asks: self.stores_asks, registry, effect_types };
         let handled = match entities.handle(&input) {
             Ok(handled) => handled,
             Err(Problem::Defect(defect)) => self.fail(defect),
@@ -143,13 +151,41 @@ impl World {
         self.dead_letters.push(DeadLetter { message: Message { content, ..message }, error });
     }
 
+    /// The time at which a message arrives that is sent now.
+    pub(super) fn arrival_ms(&mut self) -> u64 {
+        self.now_ms.saturating_add(self.random.random_range(0..=self.tell_delay_max_ms))
+    }
+
+    /// Records that the receiver has decided the command of a message.
+    fn end_delivery(&mut self, message: Message, handled: Handled) {
+        if let Content::Ask { id, .. } = message.content {
+            let outcome = match handled {
+                Handled::Accepted { reply, .. } => AskOutcome::Replied(reply),
+                Handled::Rejected { rejection, .. } => AskOutcome::Rejected(rejection),
+            };
+            return self.end_ask(id, outcome);
+        }
+        if let Handled::Rejected { reason, .. } = handled {
+            self.rejections.push(format!("{}: {reason}", message.label()));
+        }
+        if let Content::Replies { gathering, .. } = message.content {
+            self.gatherings.remove(&gathering);
+        }
+        if let Content::Outcome { error: Some(error), .. } = &message.content {
+            let error = error.clone();
+            self.give_up(message, error);
+        }
+    }
+
     fn queue(&mut self, from: &EntityKey, effect: Effect, at_ms: u64, chain: u32) {
         match effect {
             Effect::Tell { entity_type, id, command } => {
                 let to = self.require(EntityKey::new(entity_type, id));
-                let due_ms = self.now_ms.saturating_add(self.random.random_range(0..=self.tell_delay_max_ms));
+                let due_ms = self.arrival_ms();
                 self.messages.push(Message::new(from, Content::Tell { to, command }, due_ms, chain));
             }
+            Effect::Ask(asks) => self.queue_asks(from, asks, chain),
+            Effect::Gather { .. } => unreachable!("`check_effect` refuses it"),
             Effect::Schedule { name, at_ms: due_ms, command } => {
                 self.cancel_timers(|timer| timer.is_timer(from, &name));
                 let chain = if due_ms >= at_ms.saturating_add(PAUSE_MIN_MS) { 0 } else { chain };
