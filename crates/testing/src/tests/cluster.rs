@@ -41,6 +41,9 @@ fn commands() -> Vec<(&'static str, Vec<Do>)> {
         ("no-handler", vec![task("fax", "", "ada")]),
         ("late", vec![run(mail().run_at_ms(2).deadline_ms(1))]),
         ("overdue", vec![run(mail().deadline_ms(1))]),
+        ("asks", vec![ask_all("t", [("asked", note("1")), ("asked", Do::Reject), ("asks", note("own"))])]),
+        ("asks-nobody", vec![ask_all("t", [])]),
+        ("asks-unwanted", vec![ask_all("unwanted", [("asks-unwanted", note("own"))])]),
         ("no/id", vec![note("lost")]),
     ]
 }

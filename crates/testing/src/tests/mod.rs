@@ -1,5 +1,6 @@
 //! Tests of the kit, through its public interface.
 
+mod asks;
 mod checks;
 mod cluster;
 mod effects;

@@ -1,7 +1,7 @@
 //! An entity that does what its command lists. Its state is a list of notes.
 
 use crate::World;
-use quorate_entity::{Context, Decision, Draft, Effect, Entity, TaskOutcome, TimedTask, Versioned};
+use quorate_entity::{Context, Decision, Draft, Effect, Entity, Replies, TaskOutcome, TimedTask, Versioned};
 use serde::{Deserialize, Serialize};
 
 pub struct Robot;
@@ -24,6 +24,8 @@ pub enum Do {
     Echo,
     Effect(Effect),
     Reject,
+    /// Rejects with a text of this many bytes.
+    RejectWith(usize),
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -63,6 +65,7 @@ impl Entity for Robot {
                 Do::Echo => draft.effect(Effect::tell::<Self>(context.id, &vec![note("echo"), Do::Echo])),
                 Do::Effect(effect) => draft.effect(effect),
                 Do::Reject => return Decision::reject("no"),
+                Do::RejectWith(bytes) => return Decision::reject("x".repeat(bytes)),
             }
         }
         draft.accept_with(Vec::len)
@@ -73,6 +76,17 @@ impl Entity for Robot {
             Event::Noted(text) => state.push(text.clone()),
             Event::Cleared => state.clear(),
         }
+    }
+
+    fn replied(replies: Replies) -> Option<Vec<Do>> {
+        let action = match replies.tag.as_str() {
+            "unwanted" => return None,
+            "rejected" => Do::Reject,
+            "large" => Do::Grow(500 << 10),
+            "again" => ask_all("t", [("z", note("again"))]),
+            tag => Do::Note(format!("{tag}: {:?}", replies.of::<Self>().collect::<Vec<_>>())),
+        };
+        Some(vec![action])
     }
 
     fn task_finished(outcome: TaskOutcome) -> Option<Vec<Do>> {
@@ -99,6 +113,11 @@ pub fn note(text: &str) -> Do {
 
 pub fn tell(id: &str, action: Do) -> Do {
     Do::Tell(id.into(), vec![action])
+}
+
+/// Asks each robot to do one action.
+pub fn ask_all(tag: &str, asks: impl IntoIterator<Item = (&'static str, Do)>) -> Do {
+    Do::Effect(Effect::ask_all::<Robot>(tag, asks.into_iter().map(|(id, action)| (id, vec![action]))))
 }
 
 pub fn schedule(name: &str, after_ms: u64, action: Do) -> Do {
