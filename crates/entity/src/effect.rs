@@ -102,6 +102,46 @@ impl Effect {
     /// Like [`Effect::ask`], for up to [`ASKS_MAX`](crate::ASKS_MAX) pairs of an id and a command. All receivers are asked
     /// at once, and [`Entity::replied`] gets their replies together.
     ///
+    /// # Examples
+    /// ```
+    /// use quorate_entity::{Context, Decision, Effect, Entity, Replies};
+    /// use serde::{Deserialize, Serialize};
+    ///
+    /// /// Its state is a number of units.
+    /// struct Shelf;
+    ///
+    /// #[derive(Serialize, Deserialize)]
+    /// enum Command {
+    ///     Collect { from: Vec<String> },
+    ///     GiveAll,
+    ///     Add(i64),
+    /// }
+    ///
+    /// impl Entity for Shelf {
+    ///     fn decide(units: &i64, command: Command, _: &Context<'_>) -> Decision<Self> {
+    ///         match command {
+    ///             Command::Collect { from } => {
+    ///                 let asks = from.into_iter().map(|id| (id, Command::GiveAll));
+    ///                 Decision::reply(0).with(Effect::ask_all::<Shelf>("collect", asks))
+    ///             }
+    ///             Command::GiveAll => Decision::accept(vec![-units], *units),
+    ///             Command::Add(more) => Decision::accept(vec![more], more),
+    ///         }
+    ///     }
+    ///
+    ///     fn replied(replies: Replies) -> Option<Command> {
+    ///         Some(Command::Add(replies.of::<Shelf>().filter_map(Result::ok).sum()))
+    ///     }
+    /// #   const TYPE: &'static str = "shelf";
+    /// #   type State = i64;
+    /// #   type Command = Command;
+    /// #   type Event = i64;
+    /// #   type Reply = i64;
+    /// #   type Rejection = String;
+    /// #   fn evolve(units: &mut i64, change: &i64) { *units += change }
+    /// }
+    /// ```
+    ///
     /// # Panics
     /// As [`Effect::tell`].
     pub fn ask_all<E: Entity>(
