@@ -7,7 +7,7 @@ mod deploys;
 mod large_events;
 mod latch;
 mod lost_placement;
-mod nodes;
+pub mod nodes;
 mod panics;
 pub mod rollouts;
 mod slow_code;

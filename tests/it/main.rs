@@ -3,6 +3,7 @@
 #![allow(clippy::disallowed_methods, reason = "a test joins its tasks, or ends them with its runtime")]
 
 mod actors;
+mod asks;
 mod audit;
 mod backup;
 mod causes;

@@ -84,6 +84,7 @@ async fn takes_effect(feature: Feature, last: &Node) -> bool {
         Feature::Inspector => crate::http::inspector::rejected_tell_is_recorded(&last.cluster).await,
         Feature::Rollouts => crate::entities::rollouts::declared(&last.cluster).await > 0,
         Feature::GuardedWebhooks => new_endpoint_is_guarded(last).await,
+        Feature::Asks => crate::asks::ask_is_answered(&last.cluster).await,
     }
 }
 
@@ -231,6 +232,7 @@ impl Node {
         let builder = Cluster::simulated(config, environment).actor(Hosting::on_demand(), |_| (Broken, ()));
         let builder = builder.entity::<successors::Cart>();
         let builder = builder.entity::<trials::Letters>();
+        let builder = builder.entity::<crate::asks::Clerk>();
         let builder = builder.entity::<crate::http::inspector::Account>();
         let cluster = builder
             .app(quorate::shop::Shop::new())
