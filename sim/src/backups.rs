@@ -1,7 +1,7 @@
 //! Takes backups during fault injection. At the end, restores one of them into a separate world and checks it.
 
 use crate::{
-    check,
+    asks, check,
     loads::Loads,
     singleton, tell_order,
     world::{Role, World, until},
@@ -80,9 +80,11 @@ impl Backups {
         self.stop();
         let (taken, kept, mut found) = self.keeping.await.unwrap_or_default();
         if let Some(kept) = kept {
+            let began_ms = world.nodes().pop().map_or(u64::MAX, |up| up.cluster.now_ms());
             let restored = world.beside(seed);
             match put(&restored, &kept.file).await {
                 Ok(_) => {
+                    asks::check_restored(&restored, began_ms).await;
                     singleton::check_restored(world, &restored).await;
                     found.extend(check::check_restored(&restored, kept.history(history)).await);
                     found.extend(tell_order::check(&restored).await);

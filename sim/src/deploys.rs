@@ -278,7 +278,7 @@ fn list_name<const BUILD: u16>() -> &'static str {
 }
 
 /// Unwinds without the panic hook, for which every panic is a violation.
-fn panic_if(is_due: bool, counter: &'static str) {
+pub fn panic_if(is_due: bool, counter: &'static str) {
     if is_due {
         counters::count(counter);
         std::panic::resume_unwind(Box::new(counter));

@@ -50,6 +50,11 @@ const TARGETS: &[(Point, u64)] = &[
     (Point::RefillsBehindLog, 2),
 ];
 
+/// The same for the steps of an ask, which every order passes.
+const ASK_TARGETS: &[(Point, u64)] = &[(Point::AskDecided, 120), (Point::RepliesGathered, 120)];
+/// The share of the faults at those steps that hit a random member. It may own the other side of the ask.
+const OTHER_SIDE_SHARE: f64 = 0.4;
+
 /// The same for the steps of a move to more shards. They follow each other closely, so a world has traps at only some.
 const MOVE_TARGETS: &[(Point, u64)] = &[
     (Point::TracksChanges, 20),
@@ -138,8 +143,9 @@ pub async fn trouble(world: &Arc<World>, points: &Points, end: Instant, seed: u6
     let streams = random.random_range(1..=2);
     let streams = join_all((0..streams).map(|_| trouble.at_random_times(StdRng::from_rng(&mut random))));
     MOVE_TARGETS.iter().for_each(|(point, _)| counters::declare(&format!("faults at {point:?}")));
+    ASK_TARGETS.iter().for_each(|(point, _)| counters::declare(&format!("crashes at {point:?}")));
     let of_moves: Vec<_> = MOVE_TARGETS.iter().filter(|_| random.random_bool(MOVE_TARGETS_SHARE)).collect();
-    let targets = TARGETS.iter().chain(of_moves);
+    let targets = TARGETS.iter().chain(ASK_TARGETS).chain(of_moves);
     let traps = targets.map(|target| trouble.at_point(points, *target, StdRng::from_rng(&mut random)));
     // Neither ends before the timeout, which ends the faults that are in force.
     let _ = timeout_at(end, async { tokio::join!(streams, join_all(traps)) }).await;
@@ -162,9 +168,13 @@ impl Trouble {
         counters::declare(&counter);
         loop {
             pause(&mut random, 0..=pause_max_s * 1_000).await;
-            let Some(node) = points.next(point).await.and_then(|node| self.world.slot_of(node)) else { continue };
+            let Some(mut node) = points.next(point).await.and_then(|node| self.world.slot_of(node)) else { continue };
             counters::count(&counter);
-            if MOVE_TARGETS.iter().any(|(of_move, _)| *of_move == point) && random.random_bool(0.5) {
+            let is_among = |targets: &[(Point, u64)]| targets.iter().any(|(target, _)| *target == point);
+            if is_among(ASK_TARGETS) && random.random_bool(OTHER_SIDE_SHARE) {
+                node = one_of(&mut random, &self.world.members());
+            }
+            if (is_among(MOVE_TARGETS) || is_among(ASK_TARGETS)) && random.random_bool(0.5) {
                 counters::count(&format!("crashes at {point:?}"));
                 // The step takes a few milliseconds, and the crash may come anywhere in it.
                 let delay_max_ms = (1 << random.random_range(0..=5)) - 1;

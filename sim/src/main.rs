@@ -11,6 +11,7 @@
 //! sim/README.md says what is checked and what is not simulated.
 
 mod alarms;
+mod asks;
 mod backups;
 mod check;
 mod conditions;
@@ -228,11 +229,13 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     let load = load::start(&world, args.customers, seed, started);
     let taken = backups::Backups::start(&world, started, seed);
     let notes = tell_order::Senders::start(&world, seed);
+    let polls = asks::Polls::start(&world, seed);
     let end = tokio::time::Instant::now() + Duration::from_secs(60 * args.minutes);
     let trouble = async {
         let faults = faults::trouble(&world, points, end, seed).await;
         points.end_pauses();
         notes.stop();
+        polls.stop();
         loads.stop();
         taken.stop();
         (faults, load.stop().await)
@@ -250,6 +253,7 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     singleton::finish(&world).await;
     alarms::check(&world).await;
     let after_deploys = deploys::finish(&world).await;
+    asks::check(&world).await;
     let ((history, seen, mut found), ()) = tokio::join!(check::check(&world, history), loads.check());
     found.extend(after_deploys);
     found.extend(tell_order::check(&world).await);

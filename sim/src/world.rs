@@ -107,9 +107,12 @@ impl World {
         Self::with(settings, seed, Gateway::new(seed))
     }
 
-    /// Starts a cluster of one node that shares only the card gateway and the settings with this one.
+    /// Starts a cluster of one node that shares only the card gateway and the settings with this one. In every third
+    /// world, it has one more shard than this one had at first.
     pub fn beside(&self, seed: u64) -> Arc<Self> {
-        Self::with(Settings { founders: 1, ..self.settings.clone() }, seed, self.gateway.clone())
+        let mut settings = Settings { founders: 1, ..self.settings.clone() };
+        settings.config.cluster.shards += u16::from(seed.is_multiple_of(3));
+        Self::with(settings, seed, self.gateway.clone())
     }
 
     fn with(settings: Settings, seed: u64, gateway: Gateway) -> Arc<Self> {
@@ -348,6 +351,7 @@ impl World {
             .app(quorate::work::Work::new())
             .entity::<crate::tell_order::Notebook>()
             .entity::<crate::damage::Canary>();
+        let builder = crate::asks::register(builder);
         let mut builder = self.singleton.register(builder.entity::<Alarm>(), gone);
         if self.settings.is_planned {
             builder = self.desks.register(builder);
