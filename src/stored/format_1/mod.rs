@@ -109,6 +109,8 @@ impl Data {
                     Some(converted) => *command = converted,
                     None => continue,
                 },
+                // Format 1 has no asks.
+                Delivery::Ask { .. } | Delivery::Gathering(_) => {}
             }
             self.effects.push(pending);
         }

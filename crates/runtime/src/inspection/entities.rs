@@ -137,7 +137,9 @@ fn pending(state: &AppliedState, key: &EntityKey) -> Result<(StoredPending, Vec<
     for (number, outgoing) in state.outbox.iter() {
         let from = &outgoing.from;
         match &outgoing.delivery {
-            Delivery::Tell { to, command } | Delivery::Ask { to, command, .. } if (from == key || to == key) && found.tells.len() <= PENDING_MAX => {
+            Delivery::Tell { to, command } | Delivery::Ask { to, command, .. }
+                if (from == key || to == key) && found.tells.len() <= PENDING_MAX =>
+            {
                 let command = shown_command(state, from, command)?;
                 found.tells.push(PendingTell { from: from.clone(), to: to.clone(), command });
             }

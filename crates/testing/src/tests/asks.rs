@@ -121,11 +121,14 @@ fn dead_replies_arrive_after_a_retry() {
 }
 
 #[test]
-fn replies_begin_a_new_chain() {
-    let mut world = world(0).configure(|shard| shard.chain_max = 1);
-    ask(&mut world, "a", [ask_all("again", [("z", note("1"))])]);
-    world.settle();
-    assert_eq!(world.state::<Robot>("a"), ["t: [Ok(2)]"]);
+fn replies_continue_the_chain_of_their_asks() {
+    for (chain_max, notes) in [(1, vec![]), (2, vec!["t: [Ok(2)]"])] {
+        let mut world = world(0).configure(|shard| shard.chain_max = chain_max);
+        ask(&mut world, "a", [ask_all("again", [("z", note("1"))])]);
+        world.settle();
+        assert_eq!(world.state::<Robot>("a"), notes);
+        assert_eq!(world.dead_letters().len(), 1 - notes.len());
+    }
 }
 
 #[test]

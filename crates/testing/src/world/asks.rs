@@ -9,6 +9,8 @@ pub(super) struct Gathering {
     sender: EntityKey,
     tag: String,
     entity_type: String,
+    /// The length of the asks' chain.
+    chain: u32,
     /// In the order of the asks. `None` for an ask that is still open.
     outcomes: Vec<Option<AskOutcome>>,
 }
@@ -31,7 +33,7 @@ impl World {
             let due_ms = self.arrival_ms();
             self.messages.push(Message::new(sender, ask, due_ms, chain));
         }
-        self.gatherings.insert(gathering, Gathering { sender: sender.clone(), tag, entity_type, outcomes });
+        self.gatherings.insert(gathering, Gathering { sender: sender.clone(), tag, entity_type, chain, outcomes });
         self.queue_replies_if_complete(gathering);
     }
 
@@ -66,11 +68,13 @@ impl World {
         let outcomes = gathering.outcomes.iter().flatten().cloned().collect();
         let replies = Replies { tag: tag.clone(), entity_type: gathering.entity_type.clone(), outcomes };
         let entity_type = self.registry.entity_type(&sender.entity_type).expect("the sender has decided a command");
+        // The replies to a built-in type begin a new chain, as in a cluster.
+        let chain = if entity_type.is_built_in() { 0 } else { gathering.chain };
         match self.require(entity_type.replied(replies)) {
             Some(command) => {
                 let due_ms = self.arrival_ms();
                 let replies = Content::Replies { tag, command, gathering: number };
-                self.messages.push(Message::new(&sender, replies, due_ms, 0));
+                self.messages.push(Message::new(&sender, replies, due_ms, chain));
             }
             None => {
                 self.gatherings.remove(&number);

@@ -152,7 +152,7 @@ async fn note_deliveries(session: Arc<Session>, outbox: Arc<Outbox>) {
         session.machine.look(|state| {
             // The item of a consequence in this shard has removed its effect.
             for (&number, outgoing) in numbers.iter().filter_map(|number| state.outbox.get_key_value(number)) {
-                match outgoing.delivery.ask_place() {
+                match outgoing.delivery.ask_place().filter(|place| state.outbox.contains_key(&place.gathering)) {
                     None => left.push(number),
                     Some(place) => outcomes.extend(outbox.gatherings.outcome(place).map(|outcome| (number, outcome))),
                 }

@@ -99,7 +99,8 @@ impl Batch {
         let (mut counts, mut outcomes, mut places) = (counts.into_iter(), outcomes.into_iter(), &places[..]);
         for mut front in self.fronts {
             let count = counts.next().unwrap_or(0).min(front.permits.len());
-            let asks = places[..count].iter().zip(&front.numbers).filter_map(|(place, number)| place.zip(Some(*number)));
+            let asks =
+                places[..count].iter().zip(&front.numbers).filter_map(|(place, number)| place.zip(Some(*number)));
             for ((place, number), outcome) in asks.zip(&mut outcomes) {
                 answer_ask(&sender.entities, place, outcome, Some(number));
             }
@@ -156,7 +157,13 @@ fn read(sender: &Sender, numbers: &[u64], mut first_permit: Option<Permit>) -> (
             }
             let Some(permit) = first_permit.take().or_else(|| sender.outbox.try_permit(chain.root)) else { break };
             let traceparent = sender.outbox.traces.get(number);
-            tells.push(Tell { number, command: command.clone(), chain: *chain, traceparent, ask: delivery.ask_place() });
+            tells.push(Tell {
+                number,
+                command: command.clone(),
+                chain: *chain,
+                traceparent,
+                ask: delivery.ask_place(),
+            });
             permits.push(permit);
         }
     });

@@ -32,7 +32,9 @@ use crate::{
 };
 use consequences::{CHANGE_BYTES_MAX, Consequences};
 use next_state::StateSize;
-use quorate_entity::{AskOutcome, Asks, Condition, Context, Effect, EntityKey, codec, version_floor_after_erasure, wire};
+use quorate_entity::{
+    AskOutcome, Asks, Condition, Context, Effect, EntityKey, codec, version_floor_after_erasure, wire,
+};
 use quorate_net::__private::supervision::guard;
 use quorate_telemetry::Traceparent;
 use std::sync::Arc;
@@ -105,7 +107,9 @@ impl Step {
     fn bytes(&self) -> usize {
         match self {
             Self::Propose(Proposal {
-                item, pending_reply: PendingReply::Done(reply) | PendingReply::Rejected(reply), ..
+                item,
+                pending_reply: PendingReply::Done(reply) | PendingReply::Rejected(reply),
+                ..
             }) => item.item.len() + reply.len(),
             Self::AfterPending(CommandReply::Done { reply, .. }) => reply.len(),
             Self::AfterPending(_) | Self::Now(_) => 0,
@@ -154,7 +158,8 @@ impl EntityActor {
             })
         });
         drop(call);
-        let mut answer = Answer { sender, commit: Span::none(), _ticket: ticket, room: None, consequences: Default::default() };
+        let mut answer =
+            Answer { sender, commit: Span::none(), _ticket: ticket, room: None, consequences: Default::default() };
         let (actor, step) = match decided.unwrap_or_else(|panic| Err(format!("panic: {}", panic.message))) {
             Ok(decided) => decided,
             Err(error) => {
@@ -317,7 +322,10 @@ impl EntityActor {
         let may_ask = self.session().others.supports(Feature::Asks);
         match self.entity_type.decide(&self.state, &request.command, &context, may_ask)? {
             Decided::Accept(Accepted { effects, .. }) if !may_ask && effects.iter().any(is_ask) => {
-                Err(Unavailable::owner_too_old(&self.key, "it asks other entities, which needs the new version on all nodes"))
+                Err(Unavailable::owner_too_old(
+                    &self.key,
+                    "it asks other entities, which needs the new version on all nodes",
+                ))
             }
             Decided::Reject(reason) => self.reject(request, now_ms, reason),
             Decided::Accept(Accepted { events, effects, reply, .. })
@@ -506,7 +514,8 @@ impl EntityActor {
     /// TELLS-IN-ORDER: records a rejected tell as an empty change. Otherwise a repetition could be accepted after later
     /// tells of its sender. Without a reason, this records replies that the entity does not want.
     fn settle(&mut self, request: &mut CommandRequest, reason: Option<Vec<u8>>) -> Result<Step, Unavailable> {
-        let outcome = self.set_outcome(&mut request.cause, || AskOutcome::Rejected(reason.clone().unwrap_or_default()))?;
+        let outcome =
+            self.set_outcome(&mut request.cause, || AskOutcome::Rejected(reason.clone().unwrap_or_default()))?;
         let marks = self.mark(request, &[]);
         let change = Change {
             key: self.key.clone(),
@@ -549,7 +558,12 @@ impl EntityActor {
 
     fn encode(&self, item: &Item) -> Result<Encoded, Unavailable> {
         let (effect_numbers, is_empty) = (item.effect_numbers(), item.is_empty());
-        Ok(Encoded { item: self.check_size(entry::encode(item), ITEM_BYTES_MAX)?, effect_numbers, is_empty, events: None })
+        Ok(Encoded {
+            item: self.check_size(entry::encode(item), ITEM_BYTES_MAX)?,
+            effect_numbers,
+            is_empty,
+            events: None,
+        })
     }
 
     fn check_size(&self, encoded: Result<Vec<u8>, codec::Error>, limit: usize) -> Result<Vec<u8>, Unavailable> {

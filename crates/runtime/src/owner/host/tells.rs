@@ -55,8 +55,14 @@ impl ShardHost {
             let pipeline = (tells.len() > 1).then(Pipeline::default);
             for (index, tell) in (first..).zip(tells) {
                 let (pipeline, fates, in_progress) = (pipeline.clone(), fates.clone(), in_progress.clone());
-                let sender =
-                    BatchedTell { number: tell.number, pipeline, is_ask: tell.ask.is_some(), fates, index, in_progress };
+                let sender = BatchedTell {
+                    number: tell.number,
+                    pipeline,
+                    is_ask: tell.ask.is_some(),
+                    fates,
+                    index,
+                    in_progress,
+                };
                 if is_open {
                     let request = tell.into_request(to.clone(), source, done_below);
                     is_open = entities.scheduler.deliver(entities, request, Sender::Batch(sender), None).is_ok();

@@ -105,12 +105,9 @@ impl Gatherings {
         open.take(place.gathering)
     }
 
-    /// The outcome of an ask that is answered. An ask whose gathering is gone has lost it.
+    /// `None` unless the ask is answered, and its gathering is open.
     pub fn outcome(&self, place: AskPlace) -> Option<AskOutcome> {
-        match self.state.lock().open.get(&place.gathering) {
-            Some(open) => open.gathering.outcomes.get(usize::from(place.index))?.clone(),
-            None => Some(AskOutcome::Lost),
-        }
+        self.state.lock().open.get(&place.gathering)?.gathering.outcomes.get(usize::from(place.index))?.clone()
     }
 
     /// Waits until there is a gathering.

@@ -9,7 +9,10 @@
 //! drop the same letters, whichever release they run.
 
 use super::Outgoing;
-use crate::{replica::rows::{RowKind, decode, encode, keys, overlay::Overlay}, request::AskPlace};
+use crate::{
+    replica::rows::{RowKind, decode, encode, keys, overlay::Overlay},
+    request::AskPlace,
+};
 use quorate_entity::{EntityKey, ShardId, codec::Tail};
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};

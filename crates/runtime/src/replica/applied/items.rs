@@ -1,6 +1,8 @@
 //! Applies the items of a log entry: decides whether an item takes effect, and passes it to the parts that it changes.
 
-use super::{Answers, AppliedState, RejectedTell, Timers, changes, dead_letters::Pool, erased, hold::Stage, unreadable_entry};
+use super::{
+    Answers, AppliedState, RejectedTell, Timers, changes, dead_letters::Pool, erased, hold::Stage, unreadable_entry,
+};
 use crate::{
     replica::{
         entry::{self, Change, ChangeRef, EffectRef, Item, Kept, KeyRef, KeyedAnswer, Outcome},
@@ -266,7 +268,9 @@ impl AppliedState {
     fn has_happened(&self, change: &ChangeRef<'_>) -> Result<bool, Error> {
         let is_settled = match &change.cause {
             // An effect that was never added: its own cause was refused.
-            Cause::Effect { source, number, .. } | Cause::Ask { source, number, .. } if *source == self.overlay.group() => {
+            Cause::Effect { source, number, .. } | Cause::Ask { source, number, .. }
+                if *source == self.overlay.group() =>
+            {
                 !self.outbox.contains_key(number)
             }
             Cause::Replies { number, remote } => !self.outbox.lacks_only(*number, remote),
@@ -283,7 +287,9 @@ impl AppliedState {
     pub fn is_settled(&self, cause: &Cause) -> Result<bool, Error> {
         Ok(match cause {
             Cause::Client | Cause::SameItem { .. } => false,
-            Cause::Effect { source, number, .. } | Cause::Ask { source, number, .. } => self.has_received(*source, *number),
+            Cause::Effect { source, number, .. } | Cause::Ask { source, number, .. } => {
+                self.has_received(*source, *number)
+            }
             Cause::Replies { number, .. } => self.has_received(self.overlay.group(), *number),
             Cause::Timer { at_ms, number } => self.overlay.get(&keys::timer(*at_ms, *number))?.is_none(),
             Cause::Task { number, .. } => !self.outbox.contains_key(number),

@@ -8,7 +8,10 @@ use foldhash::HashMap;
 use quorate_entity::{__private::invariant, AskOutcome, EntityKey, Replies, Task, Versioned};
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
-use std::{collections::{BTreeMap, BTreeSet}, ops::Deref};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Deref,
+};
 
 /// An effect that waits for delivery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -120,18 +120,40 @@ impl<'a> From<&'a KeyedAnswer> for AnswerRef<'a> {
 /// A [`quorate_entity::Effect`].
 #[derive(Debug, Deserialize)]
 pub enum EffectRef<'a> {
-    Tell { entity_type: &'a str, id: &'a str, command: VersionedRef<'a> },
-    Schedule { name: String, at_ms: u64, command: Versioned },
-    CancelSchedule { name: &'a str },
+    Tell {
+        entity_type: &'a str,
+        id: &'a str,
+        command: VersionedRef<'a>,
+    },
+    Schedule {
+        name: String,
+        at_ms: u64,
+        command: Versioned,
+    },
+    CancelSchedule {
+        name: &'a str,
+    },
     Task(Task),
     TimedTask(TimedTask),
     Erase,
     ForgetHistory,
     StartVersion(u64),
-    DeadLetter { task: Task, attempts: u32, error: String },
+    DeadLetter {
+        task: Task,
+        attempts: u32,
+        error: String,
+    },
     Retire,
-    TaskLetter { task: Task, attempts: u32, error: String },
-    Gather { tag: String, entity_type: String, count: u16 },
+    TaskLetter {
+        task: Task,
+        attempts: u32,
+        error: String,
+    },
+    Gather {
+        tag: String,
+        entity_type: String,
+        count: u16,
+    },
     /// Takes the place of an effect that a later change of the same item has decided.
     #[serde(skip)]
     Decided,

@@ -87,7 +87,13 @@ pub trait EntityType: Send + Sync + 'static {
     /// True if this build reads two commands as equal.
     fn is_same_command(&self, a: &Versioned, b: &Versioned) -> bool;
     /// Without `may_ask`, this calls `Entity::decide_without_asks`.
-    fn decide(&self, state: &State, command: &Versioned, context: &Context<'_>, may_ask: bool) -> Result<Decided, Unavailable>;
+    fn decide(
+        &self,
+        state: &State,
+        command: &Versioned,
+        context: &Context<'_>,
+        may_ask: bool,
+    ) -> Result<Decided, Unavailable>;
     /// Applies the events that [`EntityType::decide`] returned.
     fn evolve_decided(&self, state: &mut State, events: &Events) -> Result<(), codec::Error>;
     /// Like [`EntityType::evolve_decided`], for the last use of the events.

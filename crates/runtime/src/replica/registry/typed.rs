@@ -170,7 +170,13 @@ impl<E: Entity> EntityType for Typed<E> {
         Ok(())
     }
 
-    fn decide(&self, state: &State, command: &Versioned, context: &Context<'_>, may_ask: bool) -> Result<Decided, Unavailable> {
+    fn decide(
+        &self,
+        state: &State,
+        command: &Versioned,
+        context: &Context<'_>,
+        may_ask: bool,
+    ) -> Result<Decided, Unavailable> {
         let command = decode_command::<E>(command).map_err(|error| Unavailable::undecodable_command(&error))?;
         let state = self.state(state).map_err(|error| Unavailable::Invalid { detail: error.to_string() })?;
         let decide = if may_ask { E::decide } else { E::decide_without_asks };

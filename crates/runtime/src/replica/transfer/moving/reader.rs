@@ -142,7 +142,9 @@ impl Receiver {
             (Some(RowKind::DeadLetter), Some(value)) => Some(decode::<DeadLetter>(value)?.outgoing.from),
             // The key of an effect that is gone does not tell its sender.
             (Some(RowKind::Outbox | RowKind::DeadLetter), None) => return Ok(Self::All),
-            (Some(RowKind::IndexScope | RowKind::ErasedVersions | RowKind::Inheritance), _) => return Ok(Self::All),
+            (Some(RowKind::IndexScope | RowKind::ErasedVersions | RowKind::Received | RowKind::Inheritance), _) => {
+                return Ok(Self::All);
+            }
             _ => None,
         };
         Ok(match entity.ok_or_else(|| unreadable(key))? {

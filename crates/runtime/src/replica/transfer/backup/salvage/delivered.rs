@@ -24,7 +24,9 @@ pub fn delivered_tells(
     for_each_item(storage, replica, |item| {
         used += item.effect_numbers();
         match (&item, item.changes().first().map(|change| &change.cause)) {
-            (Item::EffectsDone(numbers), _) | (_, Some(Cause::Replies { remote: numbers, .. })) => delivered.extend(numbers),
+            (Item::EffectsDone(numbers), _) | (_, Some(Cause::Replies { remote: numbers, .. })) => {
+                delivered.extend(numbers)
+            }
             (Item::Replies(outcomes), _) => delivered.extend(outcomes.iter().map(|(number, _)| number)),
             _ => {}
         }
@@ -36,7 +38,8 @@ pub fn delivered_tells(
         let left = used;
         used -= item.effect_numbers();
         let Some(before) = last.checked_sub(left) else { return };
-        let effects = item.changes().iter().flat_map(|change| change.effects.iter().map(|effect| (&change.key, effect)));
+        let effects =
+            item.changes().iter().flat_map(|change| change.effects.iter().map(|effect| (&change.key, effect)));
         for (number, (key, effect)) in (before + 1..).zip(effects) {
             if let Effect::Tell { entity_type, id, command } = effect
                 && let Ok(to) = EntityKey::new(entity_type.as_str(), id.as_str())
