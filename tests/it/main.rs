@@ -18,6 +18,7 @@ mod options;
 mod overload;
 mod partitions;
 mod patches;
+mod rows;
 mod scheduler;
 #[path = "../support/rust/mod.rs"]
 mod support;

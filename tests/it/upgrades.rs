@@ -76,6 +76,7 @@ async fn takes_effect(feature: Feature, last: &Node) -> bool {
         }
         Feature::KeysWithoutHooks => trials::key_ignores_hooks(last).await,
         Feature::BackupBatches => whole_backup_is_batched(last).await,
+        Feature::JoinedEvents => crate::rows::events_share_a_row(&last.cluster).await,
         Feature::Retirement => successors::successor_has_new_versions(&last.cluster).await,
         Feature::TaskLetters => trials::oldest_letter_outlives_failed_tasks(last).await,
         Feature::UnshippedErasure => trials::erasure_takes_unshipped(last).await,
@@ -231,6 +232,7 @@ impl Node {
         let builder = Cluster::simulated(config, environment).actor(Hosting::on_demand(), |_| (Broken, ()));
         let builder = builder.entity::<successors::Cart>();
         let builder = builder.entity::<trials::Letters>();
+        let builder = builder.entity::<crate::rows::Pairs>();
         let builder = builder.entity::<crate::http::inspector::Account>();
         let cluster = builder
             .app(quorate::shop::Shop::new())

@@ -64,6 +64,9 @@ pub enum Effect {
         /// The reason why the task was given up.
         error: String,
     },
+    /// Store the events of this decision together. The owner puts it last in a decision with several events.
+    #[doc(hidden)]
+    JoinEvents,
 }
 
 impl Effect {

@@ -49,6 +49,7 @@ features! {
     GoneEndpoints = 7, "the disabling of a webhook endpoint that answers 410";
     AcknowledgedRefunds = 7, "the record that staff ship an order in spite of its refund";
     BackupBatches = 7, "the reading of a backup in batches";
+    JoinedEvents = 7, "one row for the events of a change";
     Retirement = 7, "the end of an erased entity's timers and versions";
     Inspector = 7, "the inspector of entities";
     Rollouts = 7, "the record of an app's builds";

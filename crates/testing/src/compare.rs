@@ -50,6 +50,7 @@ impl EffectTypes {
             Effect::CancelSchedule { .. }
             | Effect::Erase
             | Effect::ForgetHistory
+            | Effect::JoinEvents
             | Effect::StartVersion(_)
             | Effect::Retire => {
                 return effect;

@@ -24,7 +24,7 @@ mod transfers;
 
 pub use answers::Answers;
 pub use entities::{
-    Entity, EntityCache, EntityReader, EntityRecord, EntityWriter, EventRecord, Rebuild, changed_at_ms, without_state,
+    Entity, EntityCache, EntityReader, EntityRecord, EntityWriter, EventRow, Rebuild, changed_at_ms, without_state,
 };
 pub use inspector::ListedId;
 pub use outbox::{Delivery, Outgoing, QueuedTask};

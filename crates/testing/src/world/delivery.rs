@@ -169,7 +169,7 @@ impl World {
                 self.give_up(Message::new(from, task, self.now_ms, 0), error);
             }
             // They change the entity itself.
-            Effect::Erase | Effect::ForgetHistory | Effect::StartVersion(_) => {}
+            Effect::Erase | Effect::ForgetHistory | Effect::StartVersion(_) | Effect::JoinEvents => {}
         }
     }
 

@@ -379,6 +379,9 @@ impl EntityActor {
             // It comes first, so that it leaves the timers of this decision.
             effects.insert(0, Effect::Retire);
         }
+        if events.len() > 1 && self.session().others.supports(Feature::JoinedEvents) {
+            effects.push(Effect::JoinEvents);
+        }
         let marks = self.mark(request, &effects);
         let base_version = self.version;
         let start =

@@ -90,6 +90,7 @@ impl EffectWriter<'_> {
             }
             // They change the entity itself: see `AppliedState::apply_change`.
             EffectRef::Erase | EffectRef::ForgetHistory | EffectRef::StartVersion(_) | EffectRef::Retire => {}
+            EffectRef::JoinEvents => {}
         }
         Ok(())
     }

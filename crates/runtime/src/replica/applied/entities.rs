@@ -2,11 +2,13 @@
 //!
 //! [`EntityCache`] owns the states. [`EntityReader`] and [`EntityWriter`] borrow it together with the rows.
 
+mod event_row;
 mod history;
 mod reader;
 mod rebuild;
 mod writer;
 
+pub use event_row::EventRow;
 pub use reader::EntityReader;
 pub use rebuild::Rebuild;
 pub use writer::EntityWriter;
@@ -112,18 +114,6 @@ impl EntityRecord {
         let is_valid =
             |record: Self| record.state.is_none() && record.version < 1 << 62 && record.forgotten <= record.version;
         decode::<Self>(record).is_ok_and(is_valid)
-    }
-}
-
-#[derive(Serialize, Deserialize)]
-pub struct EventRecord<E = Versioned> {
-    pub(super) at_ms: u64,
-    pub(super) event: E,
-}
-
-impl EventRecord {
-    pub fn is_readable(record: &[u8]) -> bool {
-        decode::<Self>(record).is_ok()
     }
 }
 

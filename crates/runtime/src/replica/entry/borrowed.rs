@@ -129,6 +129,7 @@ pub enum EffectRef<'a> {
     DeadLetter { task: Task, attempts: u32, error: String },
     Retire,
     TaskLetter { task: Task, attempts: u32, error: String },
+    JoinEvents,
 }
 
 impl<'a> ChangeRef<'a> {
@@ -189,6 +190,7 @@ mod tests {
                 Effect::StartVersion(77),
                 Effect::dead_letter(task.clone(), 4, "no"),
                 Effect::TaskLetter { task, attempts: 5, error: "no".into() },
+                Effect::JoinEvents,
                 Effect::Retire,
             ],
             cause: Cause::Timer { at_ms: 5, number: 6 },

@@ -7,7 +7,7 @@
 use super::standing::Stored;
 use crate::{
     replica::{
-        applied::{Delivery, Outgoing, Timer, checkpointed_index},
+        applied::{Delivery, EventRow, Outgoing, Timer, checkpointed_index},
         entry::{self, Item},
         registry::{Registry, partial::marked_loss, reading::StateReading},
         rows::{RowKind, decode, keys, overlay::Overlay},
@@ -177,9 +177,12 @@ impl<'a> Sampler<'a> {
         while *count < count_max && *bytes < bytes_max {
             let records = rows.scan(&start, &keys::history(key, u64::MAX), STEP)?;
             for (row, record) in &records {
-                let (_at_ms, event): (u64, Versioned) = decode(record)?;
-                (*count, *bytes, start) = (*count + 1, *bytes + event.bytes.len(), keys::join(&[row, &[0]]));
-                events.push(event);
+                for event in EventRow::decode(record)?.owned_events() {
+                    *count += 1;
+                    *bytes += event.bytes.len();
+                    events.push(event);
+                }
+                start = keys::join(&[row, &[0]]);
             }
             if records.len() < STEP {
                 return Ok((events, true));

@@ -98,6 +98,7 @@ pub fn entity(entity: &EntityKey) -> Key {
     with_entity(RowKind::Entity, entity, &[])
 }
 
+/// The key of the row whose first event has this number.
 pub fn history(entity: &EntityKey, sequence: u64) -> Key {
     with_entity(RowKind::Event, entity, &sequence.to_be_bytes())
 }

@@ -55,7 +55,7 @@ row_kinds! {
         FeedRow = [b'f'],
         /// Page: the terms and hashes of 64 applied entries.
         AppliedEntries = [b'g'],
-        /// Entity, sequence: one event.
+        /// Entity, sequence: events of one change, from that number on.
         Event = [b'h'],
         /// Entity, idempotency key: the answer under that key.
         Answer = [b'i'],

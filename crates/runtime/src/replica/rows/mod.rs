@@ -7,4 +7,4 @@ pub mod scan;
 mod values;
 
 pub use kind::{InDigest, InMove, RowKind};
-pub use values::{decode, decode_borrowed, encode, encode_in_buffer, is_wrong_row, wrong_row, wrong_row_at};
+pub use values::{decode, decode_start, encode, encode_in_buffer, is_wrong_row, wrong_row, wrong_row_at};

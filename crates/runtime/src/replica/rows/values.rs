@@ -23,8 +23,9 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
     wire::decode(PLACE, bytes).map_err(wrong_row)
 }
 
-pub fn decode_borrowed<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Error> {
-    wire::decode_borrowed(PLACE, bytes).map_err(wrong_row)
+/// Decodes the value at the start of `bytes`. Also returns the bytes after it.
+pub fn decode_start<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, &'a [u8]), Error> {
+    wire::decode_start(PLACE, bytes).map_err(wrong_row)
 }
 
 pub fn wrong_row(detail: impl Display) -> Error {

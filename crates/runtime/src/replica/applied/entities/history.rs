@@ -1,10 +1,10 @@
 //! Reads and deletes the events of an entity. Their numbers can have a gap where the shard was restored.
 
-use super::{EntityReader, EntityWriter, EventRecord};
+use super::{EntityReader, EntityWriter, EventRow, event_row};
 use crate::{
     replica::{
         entry::VersionedRef,
-        rows::{decode, decode_borrowed, keys, overlay::first_event},
+        rows::{keys, overlay::first_event},
     },
     request::{HISTORY_BYTES_MAX, StoredEvent, settle::LaterEvent},
 };
@@ -13,51 +13,69 @@ use quorate_storage::Error;
 
 /// Up to this number of an entity's latest events are read by their keys. A scan would search every run of the store.
 const LATEST_EVENTS_MAX: u64 = 32;
-/// Number of events in the first scan for a page, when their size is unknown. Each further scan reads up to twice as many.
-const FIRST_SCAN_EVENTS: usize = 16;
+/// Number of rows in the first scan for a page, when their size is unknown. Each further scan reads up to twice as many.
+const FIRST_SCAN_ROWS: usize = 16;
 /// Up to this number of events are deleted by their keys. More are found by scans of this size.
 const DELETE_STEP: u64 = 1024;
 
 impl EntityReader<'_> {
     /// Events after number `after`, oldest first: at most `limit`, and at most [`HISTORY_BYTES_MAX`].
     pub fn history(&self, key: &EntityKey, after: u64, limit: usize) -> Result<Vec<StoredEvent>, Error> {
-        let mut page = Page { events: Vec::new(), bytes: 0, limit };
-        let first = after.saturating_add(1);
+        let mut page = Page { events: Vec::new(), bytes: 0, limit, after };
         match self.cache.get(key) {
             Some(entity) if entity.version.saturating_sub(after) <= LATEST_EVENTS_MAX => {
-                for sequence in first.max(entity.forgotten + 1)..=entity.version {
-                    let added =
-                        self.overlay.read(&keys::history(key, sequence), |record| page.add(sequence, record))?;
-                    if added.transpose()? == Some(false) {
-                        break;
-                    }
-                }
+                page.after = after.max(entity.forgotten);
+                self.read_latest(key, entity.version, &mut page)?;
             }
-            _ => self.scan_history(key, first, &mut page)?,
+            _ => self.scan_history(key, &mut page)?,
         }
         Ok(page.events)
     }
 
     /// One event, for the reply to a command that has waited for it. `None` if the history lacks it.
     pub(crate) fn later_event(&self, key: &EntityKey, sequence: u64) -> Result<Option<LaterEvent>, Error> {
-        let read = |record: &[u8]| {
-            let EventRecord { at_ms, event: VersionedRef { version, bytes } } = decode_borrowed(record)?;
-            Ok(LaterEvent { sequence, at_ms, version, bytes: bytes.into() })
-        };
-        self.overlay.read(&keys::history(key, sequence), read)?.transpose()
+        let found = event_row::read_at(self.overlay, key, sequence, |first, row| {
+            let row = EventRow::decode(row)?;
+            let Some(&VersionedRef { version, bytes }) = row.events.get((sequence - first) as usize) else {
+                return Ok(None);
+            };
+            Ok(Some(LaterEvent { sequence, at_ms: row.at_ms, version, bytes: bytes.into() }))
+        })?;
+        Ok(found.flatten())
     }
 
-    fn scan_history(&self, key: &EntityKey, mut first: u64, page: &mut Page) -> Result<(), Error> {
-        let (end, mut step) = (keys::history(key, u64::MAX), FIRST_SCAN_EVENTS);
+    fn read_latest(&self, key: &EntityKey, version: u64, page: &mut Page) -> Result<(), Error> {
+        while page.after < version {
+            let next = page.after + 1;
+            if event_row::read_at(self.overlay, key, next, |first, row| page.add(first, row))? == Some(false) {
+                break;
+            }
+            // The history may lack this number.
+            page.after = page.after.max(next);
+        }
+        Ok(())
+    }
+
+    fn scan_history(&self, key: &EntityKey, page: &mut Page) -> Result<(), Error> {
+        // The page may begin inside a row.
+        if page.after > 0 {
+            let next = page.after.saturating_add(1);
+            if event_row::read_at(self.overlay, key, next, |first, row| page.add(first, row))? == Some(false) {
+                return Ok(());
+            }
+        }
+        let mut start = keys::history(key, page.after.saturating_add(1));
+        let end = keys::history(key, u64::MAX);
+        let mut step = FIRST_SCAN_ROWS;
         while page.events.len() < page.limit {
             let wanted = step.min(page.limit - page.events.len());
-            let rows = self.overlay.scan(&keys::history(key, first), &end, wanted)?;
-            for (row, record) in &rows {
-                let Some(sequence) = row.last_chunk().copied().map(u64::from_be_bytes) else { continue };
-                if !page.add(sequence, record)? {
+            let rows = self.overlay.scan(&start, &end, wanted)?;
+            for (row_key, row) in &rows {
+                let Some(first) = row_key.last_chunk().copied().map(u64::from_be_bytes) else { continue };
+                if !page.add(first, row)? {
                     return Ok(());
                 }
-                first = sequence + 1;
+                start = keys::history(key, first + 1);
             }
             if rows.len() < wanted {
                 break;
@@ -79,10 +97,7 @@ impl EntityWriter<'_> {
             self.overlay.detach_from(key, forgotten + 1)?;
         }
         if upto.saturating_sub(forgotten) <= DELETE_STEP {
-            for sequence in forgotten + 1..=upto {
-                self.overlay.replicated().delete(keys::history(key, sequence));
-            }
-            return Ok(());
+            return self.delete_by_keys(key, forgotten + 1, upto);
         }
         let (mut start, end) = (keys::history(key, forgotten + 1), keys::history(key, upto + 1));
         loop {
@@ -92,6 +107,18 @@ impl EntityWriter<'_> {
             rows.into_iter().for_each(|(row, _)| self.overlay.replicated().delete(row));
         }
     }
+
+    /// Deletes the rows of the events from `first` to `last`, which are the bounds of changes.
+    fn delete_by_keys(&mut self, key: &EntityKey, mut first: u64, last: u64) -> Result<(), Error> {
+        while first <= last {
+            let row_key = keys::history(key, first);
+            // Only the row tells where the next one begins. A damaged row can be deleted, too.
+            let count = |row: &[u8]| EventRow::decode(row).map_or(1, |row| row.events.len() as u64);
+            first += if first < last { self.overlay.read(&row_key, count)?.unwrap_or(1) } else { 1 };
+            self.overlay.replicated().delete(row_key);
+        }
+        Ok(())
+    }
 }
 
 /// A page of a history that is being filled.
@@ -99,18 +126,28 @@ struct Page {
     events: Vec<StoredEvent>,
     bytes: usize,
     limit: usize,
+    /// The page takes only events with higher numbers.
+    after: u64,
 }
 
 impl Page {
-    /// Adds an event. Returns `false` if there is no room for it. The first event may have any size.
-    fn add(&mut self, sequence: u64, record: &[u8]) -> Result<bool, Error> {
-        let EventRecord { at_ms, event } = decode(record)?;
-        let event = StoredEvent { sequence, at_ms, event };
-        self.bytes += event.bytes();
-        let has_room = self.events.len() < self.limit && (self.bytes <= HISTORY_BYTES_MAX || self.events.is_empty());
-        if has_room {
+    /// Adds the events of the row that begins with the number `first`. Returns `false` if one of them has no room. The
+    /// first event of a page may have any size.
+    fn add(&mut self, first: u64, row: &[u8]) -> Result<bool, Error> {
+        let row = EventRow::decode(row)?;
+        let at_ms = row.at_ms;
+        for (sequence, event) in row.numbered(first) {
+            if sequence <= self.after {
+                continue;
+            }
+            let event = StoredEvent { sequence, at_ms, event: event.into() };
+            self.bytes += event.bytes();
+            if self.events.len() >= self.limit || (self.bytes > HISTORY_BYTES_MAX && !self.events.is_empty()) {
+                return Ok(false);
+            }
             self.events.push(event);
+            self.after = sequence;
         }
-        Ok(has_room)
+        Ok(true)
     }
 }

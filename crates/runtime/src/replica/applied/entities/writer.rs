@@ -1,16 +1,16 @@
 //! Changes entities: caches them, folds their events, and writes their records and list rows.
 
-use super::{Entity, EntityCache, EntityReader, EventRecord};
+use super::{Entity, EntityCache, EntityReader, event_row};
 use crate::replica::{
     applied::rejected_tells::RejectedTells,
-    entry::{self, ChangeRef},
+    entry::{self, ChangeRef, EffectRef},
     lists::{self, ListWriter, Lists},
     options::ENTITY_BYTES,
     registry::{
         Registry, State,
         app_code::{Code, under_lock},
     },
-    rows::{encode, encode_in_buffer, keys, overlay::Overlay},
+    rows::{encode, keys, overlay::Overlay},
 };
 use bytes::Bytes;
 use quorate_entity::{__private::invariant, EntityKey, Row, Versioned};
@@ -93,12 +93,8 @@ impl EntityWriter<'_> {
         let entity_type = self.registry.entity_type(&change.key.entity_type);
         let start =
             entry::start_version(change.base_version, version_floor, change.events.len(), change.wanted_start());
-        let mut version = start;
-        for event in &change.events {
-            version += 1;
-            let record = EventRecord { at_ms: change.at_ms, event };
-            self.overlay.replicated().put_new(keys::history(&change.key, version), encode_in_buffer(&record)?);
-        }
+        let version = start + change.events.len() as u64;
+        self.write_events(change, start + 1)?;
         let Some(entity) = self.cache.entities.get_mut(&change.key) else { return Ok(version) };
         invariant!(entity.version == change.base_version, "GAPLESS: {} has another version", change.key);
         if let (Some(entity_type), Some(state), None) = (entity_type, &entity.state, &entity.outdated_rows)
@@ -142,6 +138,17 @@ impl EntityWriter<'_> {
             }
         }
         Ok(version)
+    }
+
+    /// DETERMINISTIC-APPLY: the change itself says whether its events share rows, so an old log gives the old rows.
+    fn write_events(&mut self, change: &ChangeRef<'_>, first: u64) -> Result<(), Error> {
+        if change.effects.iter().any(|effect| matches!(effect, EffectRef::JoinEvents)) {
+            return event_row::write(self.overlay, &change.key, first, change.at_ms, &change.events);
+        }
+        for (sequence, event) in (first..).zip(&change.events) {
+            event_row::write(self.overlay, &change.key, sequence, change.at_ms, std::slice::from_ref(event))?;
+        }
+        Ok(())
     }
 
     /// Writes the rows and the record of the entity that has changed last, and drops it from the cache. At the next

@@ -2,7 +2,7 @@
 
 use super::{Deleted, Pointer};
 use crate::replica::{
-    applied::{Entity, EntityReader, EventRecord},
+    applied::{Entity, EntityReader, EventRow},
     registry::State,
     rows::{decode, keys, overlay::Overlay, wrong_row},
 };
@@ -99,12 +99,15 @@ impl Pointer {
         if self.deleted == Deleted::Entity {
             return Ok(events);
         }
-        for sequence in self.version + 1 - self.events..=self.version {
-            let Some(record) = rows.get(&keys::history(&self.key, sequence))? else { continue };
-            let record: EventRecord = decode(&record)?;
+        for first in self.version + 1 - self.events..=self.version {
+            if events.last().is_some_and(|(last, _)| first <= *last) {
+                continue;
+            }
+            let Some(row) = rows.get(&keys::history(&self.key, first))? else { continue };
+            let row = EventRow::decode(&row)?;
             // An entity that was erased and created again uses the same numbers for other events.
-            if record.at_ms == self.at_ms {
-                events.push((sequence, record.event));
+            if row.at_ms == self.at_ms {
+                events.extend((first..=self.version).zip(row.owned_events()));
             }
         }
         Ok(events)

@@ -1,10 +1,11 @@
 //! Folds the events of the entities in a scan again, and finds a stored state that does not follow from them.
 
 use crate::replica::{
+    applied::EventRow,
     registry::{EntityType, State, app_code::hand_off},
-    rows::{decode, is_wrong_row, keys, overlay::Overlay, scan::Scan},
+    rows::{is_wrong_row, keys, overlay::Overlay, scan::Scan},
 };
-use quorate_entity::{EntityKey, Versioned};
+use quorate_entity::EntityKey;
 use quorate_net::__private::supervision::guard;
 use quorate_storage::Error;
 use std::{collections::VecDeque, sync::Arc};
@@ -80,8 +81,7 @@ impl Replay {
         let end = keys::history(&self.key, self.version.saturating_add(1));
         let mut events = Vec::new();
         for (_, record) in self.events.step(|start, limit| rows.scan(start, &end, limit))? {
-            let (_at_ms, event): (u64, Versioned) = decode(&record)?;
-            events.push(event);
+            events.extend(EventRow::decode(&record)?.owned_events());
         }
         let Self { entity_type, stored, folded, .. } = self;
         let progress = guard("evolve", entity_type.name(), || {

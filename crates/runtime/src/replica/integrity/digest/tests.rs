@@ -47,7 +47,8 @@ fn replica() -> AppliedState {
     let mut state = open(&(Arc::new(MemoryStorage::new()) as Arc<dyn Storage>));
     let events = (0..30).map(|word| encode_event::<Words>(&format!("word {word}")).unwrap()).collect();
     let (key, cause, chain) = (EntityKey::new("words", "a").unwrap(), Cause::Client, CausalChain::default());
-    let change = Change { key, base_version: 0, at_ms: 1, events, effects: Vec::new(), cause, chain, answer: None };
+    let effects = vec![quorate_entity::Effect::JoinEvents];
+    let change = Change { key, base_version: 0, at_ms: 1, events, effects, cause, chain, answer: None };
     state.apply(Item::Change(change)).unwrap();
     state
 }

@@ -7,7 +7,7 @@ use super::{
     types::{CHUNK_BYTES, CHUNK_PAIRS, Pairs, ShardHead, copied_kinds, encode_chunk},
 };
 use crate::replica::{
-    applied::AppliedState,
+    applied::{AppliedState, EventRow},
     rows::{RowKind, decode, encode, overlay::Overlay, wrong_row},
 };
 use bytes::Bytes;
@@ -167,7 +167,8 @@ impl Reader {
         if let Some(entity) = self.segment.front_mut()
             && let Some((key, value)) = entity.next_event(state)?
         {
-            self.events += 1;
+            // A restore refuses a damaged row.
+            self.events += EventRow::decode(&value).map_or(1, |row| row.events.len() as u64);
             return Ok(Some(Row { key, value, folded: Folded::default() }));
         }
         let Some(entity) = self.segment.pop_front() else { return Ok(None) };

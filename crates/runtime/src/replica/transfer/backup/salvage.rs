@@ -9,7 +9,7 @@ use super::TypeVersions;
 use crate::{
     replica::{
         ShardMachine,
-        applied::{AppliedState, Delivery, Outgoing, Timer},
+        applied::{AppliedState, Delivery, EventRow, Outgoing, Timer},
         integrity::standing::Stored,
         rows::{RowKind, decode, keys},
     },
@@ -85,11 +85,11 @@ impl Survey {
     pub fn of(state: &mut AppliedState, types: &mut BTreeMap<String, TypeVersions>) -> Result<Self, Error> {
         let mut survey = Self::default();
         for_each_row(state, RowKind::Event, |key, value| {
-            let (at_ms, event): (u64, Versioned) = decode(value)?;
+            let EventRow { at_ms, events } = EventRow::decode(value)?;
             survey.last_change_ms = survey.last_change_ms.max(Some(at_ms));
             if let Some((entity, _)) = keys::split_entity(RowKind::Event, key) {
                 let versions = versions_of(types, &entity);
-                versions.event = versions.event.max(event.version);
+                versions.event = events.iter().map(|event| event.version).fold(versions.event, u16::max);
             }
             Ok(())
         })?;

@@ -50,7 +50,7 @@ pub struct Entity {
     /// Size of the record with its state, in bytes.
     pub stored_bytes: usize,
     changed_at_ms: u64,
-    /// The first events, each with the sequence number from its key.
+    /// The first rows of events, each with the sequence number from its key.
     history: VecDeque<([u8; 8], Bytes)>,
     /// The other events of a long history.
     rest: Option<Box<Cursor>>,
@@ -129,7 +129,7 @@ impl Entity {
         })
     }
 
-    /// Removes the oldest event from its history.
+    /// Removes the oldest row from its history.
     pub fn next_event(&mut self, state: &Overlay) -> Result<Option<Pair>, Error> {
         if let Some((sequence, event)) = self.history.pop_front() {
             return Ok(Some((history_key(&self.key, &sequence), event)));

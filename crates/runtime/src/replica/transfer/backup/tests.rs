@@ -64,11 +64,24 @@ fn purse(number: u8) -> EntityKey {
 /// A step that changes a shard.
 #[derive(Debug, Clone)]
 enum Step {
-    Pay { purse: u8, add: u64, keyed: bool },
+    Pay {
+        purse: u8,
+        add: u64,
+        keyed: bool,
+    },
+    /// Three events in one row.
+    PayThrice(u8),
     Tell(u8),
     Task(u8),
-    Wait { purse: u8, at_ms: u64 },
-    Receive { source: u16, number: u64, done_below: u64 },
+    Wait {
+        purse: u8,
+        at_ms: u64,
+    },
+    Receive {
+        source: u16,
+        number: u64,
+        done_below: u64,
+    },
     EndFirst,
     GiveUpFirst,
     Checkpoint,
@@ -77,6 +90,7 @@ enum Step {
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
         6 => (0..6_u8, 1..9_u64, any::<bool>()).prop_map(|(purse, add, keyed)| Step::Pay { purse, add, keyed }),
+        2 => (0..6_u8).prop_map(Step::PayThrice),
         2 => (0..6_u8).prop_map(Step::Tell),
         2 => (0..6_u8).prop_map(Step::Task),
         2 => (0..6_u8, 0..50_u64).prop_map(|(purse, at_ms)| Step::Wait { purse, at_ms }),
@@ -116,6 +130,13 @@ fn live_from(state: &mut AppliedState, last: u64, steps: Vec<Step>) {
         let first = state.outbox.keys().next().copied();
         let item = match step {
             Step::Pay { purse, add, keyed } => change(state, purse, vec![], Cause::Client, Some((add, keyed))),
+            Step::PayThrice(of) => {
+                let mut item = change(state, of, vec![Effect::JoinEvents], Cause::Client, None);
+                if let Item::Change(change) = &mut item {
+                    change.events = [1, 2, 4].map(|add| encode_event::<Purse>(&add).expect("encodes")).into();
+                }
+                item
+            }
             Step::Tell(of) => {
                 let tell = Effect::Tell { entity_type: "purse".into(), id: "x".into(), command: command() };
                 change(state, of, vec![tell], Cause::Client, None)

@@ -3,7 +3,7 @@
 
 use super::types::{Pairs, ShardHead, decode_chunk};
 use crate::replica::{
-    applied::{Delivery, EntityRecord, EventRecord, Outgoing, Timer, dead_letters::DeadLetter},
+    applied::{Delivery, EntityRecord, EventRow, Outgoing, Timer, dead_letters::DeadLetter},
     entry::Kept,
     rows::{RowKind, decode, keys},
 };
@@ -26,7 +26,7 @@ fn is_valid(head: &ShardHead, key: &[u8], value: &Bytes) -> bool {
         }
         Some(RowKind::Event) => {
             let sequence = of_entity(RowKind::Event, key).and_then(|rest| rest.try_into().ok()).map(u64::from_be_bytes);
-            sequence.is_some_and(|sequence| sequence > 0) && EventRecord::is_readable(value)
+            sequence.is_some_and(|sequence| sequence > 0) && EventRow::decode(value).is_ok()
         }
         Some(RowKind::Answer) => is_answer(key) && decode::<Kept>(value).is_ok(),
         Some(RowKind::TimerName) => {

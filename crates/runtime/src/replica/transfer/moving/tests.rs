@@ -110,7 +110,12 @@ impl Family {
         apply(&mut self.parent, change)
     }
 
-    fn change(&mut self, id: u8, text: u8, effects: Vec<Effect>) -> Item {
+    /// With a `text` from 100 on, it has several events. They share a row if that number is even.
+    fn change(&mut self, id: u8, text: u8, mut effects: Vec<Effect>) -> Item {
+        let count = usize::from(text / 100) + 1;
+        if count > 1 && text.is_multiple_of(2) {
+            effects.push(Effect::JoinEvents);
+        }
         let (index, text) = (self.parent.next_index(), text.to_string().repeat(300));
         let answer = KeyedAnswer {
             idempotency_key: index.to_string(),
@@ -123,7 +128,7 @@ impl Family {
             key: key(id),
             base_version: self.parent.entity_writer().entity(&key(id)).expect("readable").version,
             at_ms: index,
-            events: vec![encode_event::<Note>(&text).expect("encodes")],
+            events: vec![encode_event::<Note>(&text).expect("encodes"); count],
             effects,
             cause: Cause::Client,
             chain: CausalChain::default(),
@@ -290,6 +295,7 @@ fn total_follows_the_rows_that_clients_add_and_delete_ahead_of_the_scan() {
     family.store_position();
     // New entities, further events, erasures and deleted histories, behind the scan and ahead of it.
     for (kind, id) in [(3, 1), (3, 90), (0, 10), (0, 70), (1, 11), (1, 71), (2, 12), (2, 72), (4, 73)] {
+        family.work(0, id, 200);
         family.work(kind, id, 1);
     }
     let total = counted + family.parent.overlay.rows_added();
