@@ -100,6 +100,13 @@ impl Node {
         order
     }
 
+    /// The ids in a page of a list.
+    async fn listed(&self, path: &str) -> Vec<String> {
+        let page = self.send("GET", path, "none", Value::Null).await;
+        let entries = page["data"].as_array().expect("a page").iter();
+        entries.map(|entry| entry["id"].as_str().expect("an id").to_owned()).collect()
+    }
+
     /// The first letters of the stored keys that contain this text.
     fn kinds_of_rows_with(&self, text: &str) -> String {
         let rows = self.storage.scan(&[0, 0], &[0, 1], 10_000).expect("readable");
@@ -109,7 +116,7 @@ impl Node {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn order_of_one_line_leaves_18_rows() {
+async fn order_of_one_line_leaves_16_rows() {
     let node = Node::start().await;
     assert!(events_share_a_row(&node.cluster).await);
     let stock_events = || node.kinds_of_rows_with("h\x05stock").len();
@@ -119,6 +126,24 @@ async fn order_of_one_line_leaves_18_rows() {
     assert_eq!(stock_events(), 3);
     // The order and its payment have two records, five changes, one reply with its expiry, and their list rows.
     let suffix = &order["id"].as_str().expect("an id")["ord_".len()..];
-    assert_eq!(node.kinds_of_rows_with(suffix), "eehhhhhilllllllx");
+    assert_eq!(node.kinds_of_rows_with(suffix), "eehhhhhilllllx");
+    node.cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lists_of_all_orders_and_payments_have_each_status_newest_first() {
+    let node = Node::start().await;
+    let mut orders = Vec::new();
+    for key in ["a", "b", "c"] {
+        let order = node.order(key).await;
+        let id = order["id"].as_str().expect("an id").to_owned();
+        orders.push((std::cmp::Reverse(order["created_at"].to_string()), id));
+    }
+    node.send("POST", &format!("/v1/orders/{}/fulfillments", orders[1].1), "ship", json!({})).await;
+    orders.sort();
+    let ids: Vec<_> = orders.into_iter().map(|(_, id)| id).collect();
+    assert_eq!(node.listed("/v1/orders?limit=2").await, ids[..2]);
+    assert_eq!(node.listed(&format!("/v1/orders?limit=2&starting_after={}", ids[1])).await, ids[2..]);
+    assert_eq!(node.listed("/v1/payments").await.len(), 3);
     node.cluster.shutdown().await;
 }

@@ -45,7 +45,7 @@ pub use list::{Place, Row, newest_first};
 pub use published::Published;
 pub use task::{Retry, Task, TaskOutcome, TimedTask, decode_payload, encode_payload};
 
-use list::RowBuffer;
+use list::{ListSource, RowBuffer};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{borrow::Cow, fmt};
 
@@ -69,7 +69,8 @@ pub trait Entity: Sized + Send + Sync + 'static {
     /// reads change. Each node then writes all rows again when it opens its replicas.
     const LISTS_VERSION: u16 = 0;
     /// Only for Quorate's own types. Nodes answer each other's queries of lists if they agree on this version. It stays
-    /// when a new [`Entity::LISTS_VERSION`] only adds a list, which nobody may query until all nodes have it.
+    /// when a new [`Entity::LISTS_VERSION`] only changes [`Entity::list_source`], or only adds a list, which nobody may
+    /// query until all nodes have it.
     #[doc(hidden)]
     const LIST_QUERY_VERSION: u16 = Self::LISTS_VERSION;
     /// Versions never repeat, so they skip some numbers after a restore or an erasure. Set this if `decide` needs the
@@ -155,6 +156,13 @@ pub trait Entity: Sized + Send + Sync + 'static {
     #[doc(hidden)]
     fn rows_of_id(_id: &str) -> Vec<Row> {
         Vec::new()
+    }
+
+    /// Only for Quorate's own types. It lets a list do without rows of its own. Pure and total. Raise
+    /// [`Entity::LISTS_VERSION`] when it changes.
+    #[doc(hidden)]
+    fn list_source(_list: &str, _of: &str) -> ListSource {
+        ListSource::Rows
     }
 
     /// The keys of an entity in an index that was declared at run time. Pure, and never changed for a `definition`. No key

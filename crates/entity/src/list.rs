@@ -38,6 +38,20 @@ impl Row {
     }
 }
 
+/// The stored rows from which a replica reads a list.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ListSource {
+    /// The list has its own rows.
+    Rows,
+    /// The list has no rows. It has the entities of several other lists, and each entity has the same order in all of them.
+    Union {
+        /// The name of those lists.
+        list: &'static str,
+        /// The value of each of them.
+        values: Vec<&'static str>,
+    },
+}
+
 /// The rows of one entity after another, in the same memory.
 #[derive(Debug, Default)]
 pub struct RowBuffer {

@@ -3,7 +3,10 @@
 mod backoff;
 pub mod shared;
 
-pub use crate::{__invariant as invariant, list::RowBuffer};
+pub use crate::{
+    __invariant as invariant,
+    list::{ListSource, RowBuffer},
+};
 pub use backoff::backoff;
 
 /// Like `debug_assert!`, but also on in the simulation. That has no debug assertions, because they include the standard

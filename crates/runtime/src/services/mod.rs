@@ -24,12 +24,12 @@ use crate::{
         },
         changed_entities::{Changed, ChangedEntities},
         entry::KeyRef,
-        lists::read_counts,
+        lists::{Span, StoredList, read_counts},
         rows::{keys, scan::Pairs},
     },
     request::{Idempotency, Unavailable},
 };
-use quorate_entity::{Entity, EntityKey, Place, ShardId, codec};
+use quorate_entity::{__private::ListSource, Entity, EntityKey, Place, ShardId, codec};
 use serde::{Serialize, de::DeserializeOwned};
 use std::sync::Arc;
 use supervisor::Run;
@@ -212,6 +212,11 @@ impl OwnedShard {
         last: u64,
         limit: usize,
     ) -> Result<Vec<Place>, Unavailable> {
+        if E::list_source(list, of) != ListSource::Rows {
+            let machine = &self.session().machine;
+            let list = StoredList::new(machine.registry(), E::TYPE, list, of);
+            return machine.places(&list, Span { orders: (0, last), after }, limit).map_err(unreadable)?;
+        }
         let list = keys::list(E::TYPE, list, of);
         let start = after.map_or_else(|| list.clone(), |after| keys::place(&list, after.order, &after.id));
         let start = if after.is_some() { [start, vec![0]].concat() } else { start };

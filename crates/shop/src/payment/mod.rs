@@ -76,8 +76,14 @@ pub use status::{Action, Status};
 pub use step::ATTEMPT_TIMEOUT_MS;
 pub use view::{PaymentView, RefundView};
 
-use crate::gateway::messages::JobResult;
-use quorate_entity::{__private::RowBuffer, Codec, Context, Decision, Entity, Row, TaskOutcome};
+use crate::{
+    gateway::messages::JobResult,
+    order::lists::{ALL, STATUS},
+};
+use quorate_entity::{
+    __private::{ListSource, RowBuffer},
+    Codec, Context, Decision, Entity, Row, TaskOutcome,
+};
 use step::Step;
 
 /// The start of every text that tells an order of an unknown outcome.
@@ -102,7 +108,9 @@ impl Entity for Payment {
     const IS_BUILT_IN: bool = true;
     const HANDLES_ERASURE: bool = true;
     const CODEC: Codec = Codec::Bincode;
-    const LISTS_VERSION: u16 = 1;
+    const LISTS_VERSION: u16 = 2;
+    /// Nodes of 0.1.5 send this version with their queries.
+    const LIST_QUERY_VERSION: u16 = 1;
     const SKIPS_UNDONE_VERSIONS: bool = true;
     const IS_PREDICTABLE: bool = true;
 
@@ -174,6 +182,13 @@ impl Entity for Payment {
 
     fn write_rows(state: &State, buffer: &mut RowBuffer) {
         state.write_rows(buffer);
+    }
+
+    fn list_source(list: &str, of: &str) -> ListSource {
+        match (list, of) {
+            (ALL, "") => ListSource::Union { list: STATUS, values: Status::ALL.map(Status::name).into() },
+            _ => ListSource::Rows,
+        }
     }
 
     fn check(state: &State) -> Result<(), String> {

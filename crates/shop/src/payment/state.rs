@@ -5,7 +5,7 @@ use crate::{
     Money,
     gateway::messages::{NextAction, Operation},
     in_progress::{UNDER_WAY, UNDER_WAY_AS},
-    order::lists::{ALL, STATUS},
+    order::lists::STATUS,
     tail::Tail,
 };
 use quorate_entity::{__private::RowBuffer, Row, newest_first, wire};
@@ -157,7 +157,7 @@ impl State {
             return;
         }
         let order = newest_first(self.created_at_ms);
-        rows.extend([Row::new(ALL, "", order), Row::new(STATUS, self.status.name(), order)]);
+        rows.push(Row::new(STATUS, self.status.name(), order));
         let under_way = self.awaiting_gateway().is_some() || self.refunds.iter().any(Refund::is_pending);
         if self.order_id.is_none() && under_way {
             rows.extend([Row::new(UNDER_WAY, "", order), Row::new(UNDER_WAY_AS, self.status.name(), order)]);

@@ -14,6 +14,7 @@ mod indexes;
 mod read;
 mod rebuild;
 mod rows;
+mod stored;
 mod unlisted;
 
 use crate::request::{Consistency, StoredState, Unavailable};
@@ -25,6 +26,7 @@ pub use indexes::{IndexRow, IndexSet, IndexStep, Indexes};
 pub use read::read;
 pub use rebuild::open;
 pub use rows::{ListWriter, Lists, Versions, of, write_rows};
+pub use stored::{Span, StoredList};
 pub use unlisted::Unlisted;
 
 /// Maximum number of entries in one answer.

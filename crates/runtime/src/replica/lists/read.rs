@@ -1,10 +1,10 @@
 //! Reads a part of a list, with the states of its entities.
 
-use super::{ListEntry, ListPart, ListQuery, Room};
+use super::{ListEntry, ListPart, ListQuery, Room, Span, StoredList};
 use crate::{
     replica::{
         applied::{EntityReader, EntityWriter},
-        rows::{keys, overlay::Overlay},
+        rows::overlay::Overlay,
     },
     request::StoredState,
 };
@@ -18,17 +18,18 @@ pub fn read(
     asked: &ListQuery,
     room: Room,
 ) -> Result<ListPart, Error> {
-    let prefixes = asked.lists.iter().map(|(list, of)| keys::list(&asked.entity_type, list, of));
-    let prefixes: Vec<_> = prefixes.collect();
-    let Some((walked, others)) = prefixes.split_first() else { return Ok(ListPart::default()) };
-    let (start, end) = range(walked, asked);
-    let rows = entities.scan_rows(&start, &end, room.rows)?;
+    let lists = asked.lists.iter().map(|(list, of)| StoredList::new(entities.registry, &asked.entity_type, list, of));
+    let lists: Vec<_> = lists.collect();
+    let Some((walked, others)) = lists.split_first() else { return Ok(ListPart::default()) };
+    // Each row of a single list is an entry. One more row shows that the list goes on.
+    let rows_max = if others.is_empty() { room.rows.min(asked.limit as usize + 1) } else { room.rows };
+    let span = Span { orders: asked.orders, after: asked.after.as_ref() };
+    let places = walked.places(entities, span, rows_max)?;
+    let count = places.len();
     let (mut entries, mut bytes, mut looked_at) = (Vec::new(), 0, asked.after.clone());
-    for (at, (key, _)) in rows.iter().enumerate() {
-        let Some((order, id)) = keys::parse_place(walked, key) else { continue };
-        let place = Place { order, id: id.to_owned() };
+    for (at, place) in places.into_iter().enumerate() {
         if is_in(entities.overlay, others, &place)? {
-            let (version, state) = listed_state(entities.reader(), &asked.entity_type, id)?;
+            let (version, state) = listed_state(entities.reader(), &asked.entity_type, &place.id)?;
             let state = StoredState { state, version, applied_index, stopped: false };
             bytes += state.bytes();
             if bytes > room.bytes && !(room.is_empty && entries.is_empty()) {
@@ -37,17 +38,17 @@ pub fn read(
             entries.push(ListEntry { place: place.clone(), state });
         }
         looked_at = Some(place);
-        if entries.len() >= asked.limit as usize && at + 1 < rows.len() {
+        if entries.len() >= asked.limit as usize && at + 1 < count {
             return Ok(ListPart { entries, rest_after: looked_at });
         }
     }
-    let rest_after = looked_at.filter(|_| rows.len() == room.rows);
+    let rest_after = looked_at.filter(|_| count == rows_max);
     Ok(ListPart { entries, rest_after })
 }
 
-fn is_in(rows: &Overlay, lists: &[Vec<u8>], place: &Place) -> Result<bool, Error> {
+fn is_in(rows: &Overlay, lists: &[StoredList<'_>], place: &Place) -> Result<bool, Error> {
     for list in lists {
-        if rows.get(&keys::place(list, place.order, &place.id))?.is_none() {
+        if !list.contains(rows, place)? {
             return Ok(false);
         }
     }
@@ -66,14 +67,4 @@ fn listed_state(entities: EntityReader<'_>, entity_type: &str, id: &str) -> Resu
             _ => Ok((entity.version, None)),
         }
     })
-}
-
-/// The key range of a query: from the position to continue from, or from the lowest order, up to the highest order.
-fn range(list: &[u8], asked: &ListQuery) -> (Vec<u8>, Vec<u8>) {
-    let (lowest, highest) = asked.orders;
-    let lowest = keys::place(list, lowest, "");
-    let after = asked.after.as_ref().map(|after| [keys::place(list, after.order, &after.id), vec![0]].concat());
-    // Ids are ASCII.
-    let end = [keys::place(list, highest, ""), vec![0xff]].concat();
-    (after.map_or(lowest.clone(), |after| after.max(lowest)), end)
 }

@@ -7,6 +7,7 @@ use crate::{
         applied_entries::LogPlace,
         entry::{Kept, KeyedAnswer},
         integrity::running_hash::StateHash,
+        lists::{Span, StoredList},
         options::LARGE_BYTES,
         registry::State,
         rows::scan::Pairs,
@@ -15,13 +16,17 @@ use crate::{
     replication::Position,
     request::{Receipt, StoredEvent, StoredState, Unavailable},
 };
-use quorate_entity::{EntityKey, GroupId, ShardId};
+use quorate_entity::{EntityKey, GroupId, Place, ShardId};
 use quorate_storage::Error;
+use smallvec::SmallVec;
 use std::sync::atomic::Ordering;
 use tokio::sync::watch;
 
 /// After so many checkpoints have disturbed a scan of list rows, it keeps the lock.
 const SCAN_ATTEMPTS_MAX: usize = 3;
+
+/// The rows of each range of a scan.
+type Parts = SmallVec<Pairs, 1>;
 
 /// The result of looking up a log entry in a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -186,24 +191,51 @@ impl ShardMachine {
     pub(crate) fn scan_rows(
         &self,
         entity_type: &str,
-        (start, end): (&[u8], &[u8]),
+        range: (&[u8], &[u8]),
         limit: usize,
     ) -> Result<Result<Pairs, Unavailable>, Error> {
+        Ok(self.scan_ranges(entity_type, &[range], limit)?.map(|mut parts| parts.pop().unwrap_or_default()))
+    }
+
+    /// Like [`Self::scan_rows`], for the first `limit` positions in a list with any source.
+    pub(crate) fn places(
+        &self,
+        list: &StoredList<'_>,
+        span: Span<'_>,
+        limit: usize,
+    ) -> Result<Result<Vec<Place>, Unavailable>, Error> {
+        let ranges = list.ranges(span);
+        let ranges: Vec<_> = ranges.iter().map(|(start, end)| (start.as_slice(), end.as_slice())).collect();
+        match self.scan_ranges(list.entity_type, &ranges, limit)? {
+            Ok(parts) => list.merge(&parts, limit).map(Ok),
+            Err(unavailable) => Ok(Err(unavailable)),
+        }
+    }
+
+    /// Like [`Self::scan_rows`], for several ranges. All of them show the same state.
+    fn scan_ranges(
+        &self,
+        entity_type: &str,
+        ranges: &[(&[u8], &[u8])],
+        limit: usize,
+    ) -> Result<Result<Parts, Unavailable>, Error> {
         for _ in 0..SCAN_ATTEMPTS_MAX {
-            let (scan, version, is_whole) = self.look_mut(|state| -> Result<_, Error> {
-                state.entity_writer().rebuild_for_rows(start)?;
+            let (scans, version, is_whole) = self.look_mut(|state| -> Result<_, Error> {
+                ranges.iter().try_for_each(|(start, _)| state.entity_writer().rebuild_for_rows(start))?;
                 state.entity_writer().update_rows();
-                let scan = state.overlay.detach_scan(start, end, limit);
-                Ok((scan, state.overlay.stored_version(), state.lists.unlisted.check(entity_type)))
+                let scans: SmallVec<_, 1> =
+                    ranges.iter().map(|(start, end)| state.overlay.detach_scan(start, end, limit)).collect();
+                Ok((scans, state.overlay.stored_version(), state.lists.unlisted.check(entity_type)))
             })?;
-            let rows = scan.finish()?;
+            let parts = scans.into_iter().map(|scan| scan.finish()).collect::<Result<Parts, _>>()?;
             if self.look(|state| state.overlay.stored_version()) == version {
-                return Ok(is_whole.map(|()| rows));
+                return Ok(is_whole.map(|()| parts));
             }
         }
         self.look_mut(|state| {
-            let rows = state.entity_writer().scan_rows(start, end, limit)?;
-            Ok(state.lists.unlisted.check(entity_type).map(|()| rows))
+            let parts = ranges.iter().map(|(start, end)| state.entity_writer().scan_rows(start, end, limit));
+            let parts = parts.collect::<Result<Parts, _>>()?;
+            Ok(state.lists.unlisted.check(entity_type).map(|()| parts))
         })
     }
 

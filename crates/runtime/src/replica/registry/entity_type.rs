@@ -6,7 +6,10 @@ use crate::{
     request::{PartlyRead, Unavailable},
 };
 use quorate_entity::{
-    __private::RowBuffer, Context, Effect, Row, TaskOutcome, Versioned, codec, compare::Loss, wire::Buffer,
+    __private::{ListSource, RowBuffer},
+    Context, Effect, Row, TaskOutcome, Versioned, codec,
+    compare::Loss,
+    wire::Buffer,
 };
 use std::any::{Any, TypeId};
 
@@ -107,6 +110,8 @@ pub trait EntityType: Send + Sync + 'static {
     fn write_rows(&self, state: &State, buffer: &mut RowBuffer) -> Result<(), codec::Error>;
     /// See `Entity::rows_of_id`.
     fn rows_of_id(&self, id: &str) -> Vec<Row>;
+    /// See `Entity::list_source`.
+    fn list_source(&self, list: &str, of: &str) -> ListSource;
     /// See `Entity::index_keys`.
     fn index_keys(&self, definition: &str, id: &str, state: &State) -> Vec<Vec<u8>>;
     /// Like `save`, for the part of the state that lists contain.

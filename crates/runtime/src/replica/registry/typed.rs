@@ -13,7 +13,7 @@ use crate::{
     request::{PartlyRead, Unavailable},
 };
 use quorate_entity::{
-    __private::RowBuffer,
+    __private::{ListSource, RowBuffer},
     Context, Decision, Entity, Row, TaskOutcome, Versioned, codec,
     compare::{self, Loss},
     decode_command, decode_event, encode_command,
@@ -253,6 +253,10 @@ impl<E: Entity> EntityType for Typed<E> {
 
     fn rows_of_id(&self, id: &str) -> Vec<Row> {
         E::rows_of_id(id)
+    }
+
+    fn list_source(&self, list: &str, of: &str) -> ListSource {
+        E::list_source(list, of)
     }
 
     fn index_keys(&self, definition: &str, id: &str, state: &State) -> Vec<Vec<u8>> {

@@ -7,8 +7,12 @@
 
 use super::{OrderState, PaymentTrack, Status, StockTrack};
 use crate::in_progress::{UNDER_WAY, UNDER_WAY_AS};
-use quorate_entity::{__private::RowBuffer, Row, newest_first};
+use quorate_entity::{
+    __private::{ListSource, RowBuffer},
+    Row, newest_first,
+};
 
+/// Orders and payments have no rows in it. A replica merges the lists of their statuses instead.
 pub const ALL: &str = "all";
 pub const CUSTOMER: &str = "customer";
 pub const STATUS: &str = "status";
@@ -26,8 +30,8 @@ pub const TO_SHIP_STATUSES: [Status; 3] = [Status::Confirmed, Status::PartiallyF
 pub(crate) fn write_rows(state: &OrderState, buffer: &mut RowBuffer) {
     let Some(details) = state.details.as_deref() else { return };
     let order = newest_first(details.created_at_ms);
-    buffer.rows.reserve(5 + details.items.len() + details.metadata.len());
-    buffer.rows.extend([Row::new(ALL, "", order), Row::new(STATUS, state.status.name(), order)]);
+    buffer.rows.reserve(4 + details.items.len() + details.metadata.len());
+    buffer.rows.push(Row::new(STATUS, state.status.name(), order));
     buffer.add(NUMBER, &details.number, order);
     if state.redacted_at_ms.is_none() {
         buffer.add(CUSTOMER, &details.customer_id, order);
@@ -44,6 +48,13 @@ pub(crate) fn write_rows(state: &OrderState, buffer: &mut RowBuffer) {
     }
     if is_taking_back(state) {
         rows.extend([Row::new(UNDER_WAY, "", order), Row::new(UNDER_WAY_AS, state.status.name(), order)]);
+    }
+}
+
+pub(crate) fn source(list: &str, of: &str) -> ListSource {
+    match (list, of) {
+        (ALL, "") => ListSource::Union { list: STATUS, values: Status::ALL.map(Status::name).into() },
+        _ => ListSource::Rows,
     }
 }
 

@@ -24,7 +24,10 @@ use crate::order::model::{Command, Event, OrderState, Rejection, Reply, lists};
 use draft::Saga;
 use hold::guard_last_money;
 use input::{Input, Notice, Request};
-use quorate_entity::{__private::RowBuffer, Codec, Context, Decision, Entity, Row};
+use quorate_entity::{
+    __private::{ListSource, RowBuffer},
+    Codec, Context, Decision, Entity, Row,
+};
 
 /// The entity; its id is `ord_…`.
 pub struct Order;
@@ -34,7 +37,7 @@ impl Entity for Order {
     const IS_BUILT_IN: bool = true;
     const HANDLES_ERASURE: bool = true;
     const CODEC: Codec = Codec::Bincode;
-    const LISTS_VERSION: u16 = 3;
+    const LISTS_VERSION: u16 = 4;
     /// Nodes of 0.1.5 send this version with their queries.
     const LIST_QUERY_VERSION: u16 = 2;
     const SKIPS_UNDONE_VERSIONS: bool = true;
@@ -76,6 +79,10 @@ impl Entity for Order {
 
     fn write_rows(state: &OrderState, buffer: &mut RowBuffer) {
         lists::write_rows(state, buffer);
+    }
+
+    fn list_source(list: &str, of: &str) -> ListSource {
+        lists::source(list, of)
     }
 
     fn check(state: &OrderState) -> Result<(), String> {
