@@ -9,6 +9,7 @@ use quorate_runtime::cluster::{
     Environment,
     backup::{BackupReader, Section},
 };
+use quorate_shop::order::{self, Order};
 use quorate_storage::{MemoryStorage, Storage};
 use serde_json::{Value, json};
 use std::{sync::Arc, time::Duration};
@@ -116,7 +117,7 @@ impl Node {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn order_of_one_line_leaves_16_rows() {
+async fn order_of_one_line_leaves_15_rows() {
     let node = Node::start().await;
     assert!(events_share_a_row(&node.cluster).await);
     let stock_events = || node.kinds_of_rows_with("h\x05stock").len();
@@ -126,7 +127,7 @@ async fn order_of_one_line_leaves_16_rows() {
     assert_eq!(stock_events(), 3);
     // The order and its payment have two records, five changes, one reply with its expiry, and their list rows.
     let suffix = &order["id"].as_str().expect("an id")["ord_".len()..];
-    assert_eq!(node.kinds_of_rows_with(suffix), "eehhhhhilllllx");
+    assert_eq!(node.kinds_of_rows_with(suffix), "eehhhhhillllx");
     node.cluster.shutdown().await;
 }
 
@@ -145,5 +146,43 @@ async fn lists_of_all_orders_and_payments_have_each_status_newest_first() {
     assert_eq!(node.listed("/v1/orders?limit=2").await, ids[..2]);
     assert_eq!(node.listed(&format!("/v1/orders?limit=2&starting_after={}", ids[1])).await, ids[2..]);
     assert_eq!(node.listed("/v1/payments").await.len(), 3);
+    node.cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn number_finds_orders_with_made_and_with_chosen_ids() {
+    let node = Node::start().await;
+    let made = node.order("first").await["id"].as_str().expect("an id").to_owned();
+    let start = &made["ord_".len()..][..10];
+    let mut ids =
+        vec![format!("ord_{start}"), format!("ord_{}{:016}", start.to_uppercase(), 7), format!("{start}_own")];
+    for id in &ids {
+        let new = order::NewOrder {
+            customer_id: "bob".into(),
+            items: vec![order::Item { sku: "mug".into(), quantity: 1, unit_price: 500 }],
+            adjustments: Vec::new(),
+            currency: "EUR".parse().expect("a currency"),
+            payment_method: "pm_card_ok".into(),
+            backorder: false,
+            contact: order::Contact::default(),
+            metadata: Default::default(),
+            reservation_ttl_ms: order::RESERVATION_TTL_MS,
+        };
+        node.cluster
+            .entity::<Order>(id.as_str())
+            .ask(order::Command::Place(Box::new(new)))
+            .await
+            .expect("it is placed");
+    }
+    node.order("unrelated").await;
+    let number = order::number(&made);
+    assert_eq!(node.listed(&format!("/v1/orders?number={number}&customer_id=ada")).await, [made.as_str()]);
+    ids.push(made);
+    ids.sort();
+    for query in [format!("number={number}"), format!("search=%23{}", number.to_lowercase())] {
+        let mut found = node.listed(&format!("/v1/orders?{query}")).await;
+        found.sort();
+        assert_eq!(found, ids, "{query}");
+    }
     node.cluster.shutdown().await;
 }

@@ -50,6 +50,25 @@ pub enum ListSource {
         /// The value of each of them.
         values: Vec<&'static str>,
     },
+    /// A replica stores no rows for the entities with these ids. It finds them by their keys, and computes their rows.
+    /// Other entities have stored rows. The list must not be counted.
+    Ids(IdRange),
+}
+
+/// The ids with one beginning and one length. Their keys are neighbours in the store.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IdRange {
+    /// The beginning of the ids.
+    pub prefix: String,
+    /// Length of the ids, in bytes.
+    pub id_bytes: u8,
+}
+
+impl IdRange {
+    /// True if the id is one of them.
+    pub fn contains(&self, id: &str) -> bool {
+        id.len() == usize::from(self.id_bytes) && id.starts_with(&self.prefix)
+    }
 }
 
 /// The rows of one entity after another, in the same memory.

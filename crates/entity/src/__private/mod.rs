@@ -5,7 +5,7 @@ pub mod shared;
 
 pub use crate::{
     __invariant as invariant,
-    list::{ListSource, RowBuffer},
+    list::{IdRange, ListSource, RowBuffer},
 };
 pub use backoff::backoff;
 

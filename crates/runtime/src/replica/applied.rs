@@ -43,7 +43,10 @@ use super::{
         moving::{Moving, tracking},
     },
 };
-use crate::replication::{self, Position};
+use crate::{
+    replication::{self, Position},
+    request::Unavailable,
+};
 use dead_letters::DeadLetters;
 use effects::EffectWriter;
 use feed::AppliedFeed;
@@ -254,8 +257,8 @@ impl AppliedState {
         erased::version(&self.overlay, entity_type)
     }
 
-    /// Reads the next rows of a list, with the states of their entities.
-    pub fn list(&mut self, asked: &ListQuery, room: Room) -> Result<ListPart, Error> {
+    /// See [`lists::read`].
+    pub fn list(&mut self, asked: &ListQuery, room: Room) -> Result<Result<ListPart, Unavailable>, Error> {
         let applied_index = self.meta.progress.position.map_or(0, |position| position.index);
         lists::read(&mut self.entity_writer(), applied_index, asked, room)
     }

@@ -24,7 +24,7 @@ use crate::{
         },
         changed_entities::{Changed, ChangedEntities},
         entry::KeyRef,
-        lists::{Span, StoredList, read_counts},
+        lists::{Span, read_counts},
         rows::{keys, scan::Pairs},
     },
     request::{Idempotency, Unavailable},
@@ -213,9 +213,8 @@ impl OwnedShard {
         limit: usize,
     ) -> Result<Vec<Place>, Unavailable> {
         if E::list_source(list, of) != ListSource::Rows {
-            let machine = &self.session().machine;
-            let list = StoredList::new(machine.registry(), E::TYPE, list, of);
-            return machine.places(&list, Span { orders: (0, last), after }, limit).map_err(unreadable)?;
+            let span = Span { orders: (0, last), after };
+            return self.session().machine.places(E::TYPE, (list, of), span, limit).map_err(unreadable)?;
         }
         let list = keys::list(E::TYPE, list, of);
         let start = after.map_or_else(|| list.clone(), |after| keys::place(&list, after.order, &after.id));

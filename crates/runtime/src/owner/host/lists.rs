@@ -78,7 +78,7 @@ impl ShardHost {
         };
         let look = |asked: &ListQuery, room: Room| {
             self.machine().look_mut(|state| {
-                let part = state.list(asked, room).map_err(unreadable)?;
+                let part = state.list(asked, room).map_err(unreadable)??;
                 state.lists.unlisted.check(&asked.entity_type).map(|()| part)
             })
         };

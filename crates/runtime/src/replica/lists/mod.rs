@@ -9,6 +9,7 @@
 //! position is an order and an id. It remains valid when its entity leaves the list, so a reader that continues from it
 //! sees no entity twice and misses none.
 
+mod by_id;
 mod counts;
 mod indexes;
 mod read;

@@ -6,20 +6,36 @@ use crate::{
         applied::{EntityReader, EntityWriter},
         rows::overlay::Overlay,
     },
-    request::StoredState,
+    request::{StoredState, Unavailable},
 };
 use quorate_entity::{EntityKey, Place, Versioned};
 use quorate_storage::Error;
 
-/// Reads the next rows of a list, with the states of their entities.
+/// Reads the next rows of a list, with the states of their entities. The inner error says that a list would lack an entity.
 pub fn read(
     entities: &mut EntityWriter<'_>,
     applied_index: u64,
     asked: &ListQuery,
     room: Room,
+) -> Result<Result<ListPart, Unavailable>, Error> {
+    let mut lists = Vec::new();
+    for (list, of) in &asked.lists {
+        match StoredList::open(entities.reader(), &asked.entity_type, (list, of))? {
+            Ok(list) => lists.push(list),
+            Err(unavailable) => return Ok(Err(unavailable)),
+        }
+    }
+    intersect(entities, &lists, applied_index, asked, room).map(Ok)
+}
+
+/// Walks the first list, and looks its entities up in the others.
+fn intersect(
+    entities: &mut EntityWriter<'_>,
+    lists: &[StoredList],
+    applied_index: u64,
+    asked: &ListQuery,
+    room: Room,
 ) -> Result<ListPart, Error> {
-    let lists = asked.lists.iter().map(|(list, of)| StoredList::new(entities.registry, &asked.entity_type, list, of));
-    let lists: Vec<_> = lists.collect();
     let Some((walked, others)) = lists.split_first() else { return Ok(ListPart::default()) };
     // Each row of a single list is an entry. One more row shows that the list goes on.
     let rows_max = if others.is_empty() { room.rows.min(asked.limit as usize + 1) } else { room.rows };
@@ -46,7 +62,7 @@ pub fn read(
     Ok(ListPart { entries, rest_after })
 }
 
-fn is_in(rows: &Overlay, lists: &[StoredList<'_>], place: &Place) -> Result<bool, Error> {
+fn is_in(rows: &Overlay, lists: &[StoredList], place: &Place) -> Result<bool, Error> {
     for list in lists {
         if !list.contains(rows, place)? {
             return Ok(false);

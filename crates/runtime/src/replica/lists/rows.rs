@@ -1,6 +1,6 @@
 //! The rows of a shard's lists. They are updated before a list is read and before a checkpoint.
 
-use super::{Unlisted, counts::CountChange};
+use super::{Unlisted, by_id::is_found_by_id, counts::CountChange};
 use crate::{
     replica::{
         registry::{
@@ -110,13 +110,16 @@ impl ListWriter<'_> {
     /// Replaces an entity's rows. Most changes of an entity change none of them.
     pub fn move_rows(&mut self, key: &EntityKey, before: &[Row], after: &[Row]) {
         for row in before.iter().filter(|row| !after.contains(row)) {
-            self.overlay.local().delete(keys::row(key, row));
+            if !is_found_by_id(self.registry, key, row) {
+                self.overlay.local().delete(keys::row(key, row));
+            }
             self.count_row(&key.entity_type, row, -1);
         }
         for row in after.iter().filter(|row| !before.contains(row)) {
             // A plain value has only the counts of its counted lists. The loop above still deletes such rows, because
             // releases up to 0.1.2 wrote them.
-            if !(row.is_counted() && self.registry.is_plain_value(key)) {
+            let is_only_counted = row.is_counted() && self.registry.is_plain_value(key);
+            if !is_only_counted && !is_found_by_id(self.registry, key, row) {
                 self.overlay.local().put_new(keys::row(key, row), Bytes::new());
             }
             self.count_row(&key.entity_type, row, 1);

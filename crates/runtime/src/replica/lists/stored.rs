@@ -3,19 +3,23 @@
 //! LIST-IS-WHOLE: all parts of a union are read from one state, and an entity has the same position in each part. So an
 //! entity that moves between the parts is neither lost nor repeated.
 
-use crate::replica::{
-    applied::EntityWriter,
-    registry::Registry,
-    rows::{keys, overlay::Overlay, scan::Pairs, wrong_row_at},
+use super::by_id;
+use crate::{
+    replica::{
+        applied::{EntityReader, EntityWriter},
+        rows::{keys, overlay::Overlay, scan::Pairs, wrong_row_at},
+    },
+    request::Unavailable,
 };
 use quorate_entity::{__private::ListSource, Place};
 use quorate_storage::Error;
 
 /// One list of one entity type.
-pub struct StoredList<'a> {
-    pub entity_type: &'a str,
+pub struct StoredList {
     /// The key prefix of each part. Only a union has several.
     prefixes: Vec<Vec<u8>>,
+    /// The positions that have no stored row, as they were when the list was opened.
+    computed: Vec<Place>,
 }
 
 /// A range of positions.
@@ -27,14 +31,24 @@ pub struct Span<'a> {
     pub after: Option<&'a Place>,
 }
 
-impl<'a> StoredList<'a> {
-    pub fn new(registry: &Registry, entity_type: &'a str, list: &str, of: &str) -> Self {
-        let source = registry.entity_type(entity_type).map_or(ListSource::Rows, |known| known.list_source(list, of));
-        let prefixes = match source {
-            ListSource::Rows => vec![keys::list(entity_type, list, of)],
+impl StoredList {
+    /// The inner error says that the list would lack an entity.
+    pub fn open(
+        entities: EntityReader<'_>,
+        entity_type: &str,
+        (list, of): (&str, &str),
+    ) -> Result<Result<Self, Unavailable>, Error> {
+        let known = entities.registry.entity_type(entity_type);
+        let source = known.map_or(ListSource::Rows, |known| known.list_source(list, of));
+        let prefixes = match &source {
+            ListSource::Rows | ListSource::Ids(_) => vec![keys::list(entity_type, list, of)],
             ListSource::Union { list, values } => values.iter().map(|of| keys::list(entity_type, list, of)).collect(),
         };
-        Self { entity_type, prefixes }
+        let computed = match &source {
+            ListSource::Ids(ids) => by_id::places(entities, entity_type, (list, of), ids)?,
+            ListSource::Rows | ListSource::Union { .. } => Ok(Vec::new()),
+        };
+        Ok(computed.map(|computed| Self { prefixes, computed }))
     }
 
     /// The first `limit` positions in a span.
@@ -44,7 +58,7 @@ impl<'a> StoredList<'a> {
         mut span: Span<'_>,
         limit: usize,
     ) -> Result<Vec<Place>, Error> {
-        let mut places = Vec::new();
+        let mut places = self.computed_in(span);
         for prefix in &self.prefixes {
             let (start, end) = span.keys(prefix);
             add_first(&mut places, parse(prefix, &entities.scan_rows(&start, &end, limit)?)?, limit);
@@ -64,7 +78,7 @@ impl<'a> StoredList<'a> {
                 return Ok(true);
             }
         }
-        Ok(false)
+        Ok(self.computed.contains(place))
     }
 
     /// The key range of a span in each part, for a caller that scans without the lock of the state.
@@ -72,17 +86,26 @@ impl<'a> StoredList<'a> {
         self.prefixes.iter().map(|prefix| span.keys(prefix)).collect()
     }
 
-    /// The first `limit` positions among the rows of [`Self::ranges`].
-    pub(in crate::replica) fn merge(&self, parts: &[Pairs], limit: usize) -> Result<Vec<Place>, Error> {
-        let mut places = Vec::new();
+    /// The first `limit` positions in a span, given the rows of its [`Self::ranges`].
+    pub(in crate::replica) fn merge(&self, parts: &[Pairs], span: Span<'_>, limit: usize) -> Result<Vec<Place>, Error> {
+        let mut places = self.computed_in(span);
         for (prefix, rows) in self.prefixes.iter().zip(parts) {
             add_first(&mut places, parse(prefix, rows)?, limit);
         }
         Ok(places)
     }
+
+    fn computed_in(&self, span: Span<'_>) -> Vec<Place> {
+        self.computed.iter().filter(|place| span.contains(place)).cloned().collect()
+    }
 }
 
 impl Span<'_> {
+    fn contains(self, place: &Place) -> bool {
+        let (lowest, highest) = self.orders;
+        (lowest..=highest).contains(&place.order) && self.after.is_none_or(|after| place > after)
+    }
+
     /// Its key range in the list with this prefix.
     fn keys(self, prefix: &[u8]) -> (Vec<u8>, Vec<u8>) {
         let (lowest, highest) = self.orders;

@@ -95,7 +95,7 @@ fn walk(state: &mut AppliedState, mut asked: ListQuery, rows: usize) -> Vec<Stri
     let mut found = Vec::new();
     loop {
         let room = Room { rows, bytes: usize::MAX, is_empty: true };
-        let part = state.list(&asked, room).expect("readable");
+        let part = state.list(&asked, room).expect("readable").expect("whole");
         assert!(part.entries.len() <= asked.limit as usize);
         assert!(part.rest_after.is_none() || part.rest_after > asked.after, "it gets on");
         found.extend(part.entries.into_iter().map(|entry| entry.place.id));
@@ -158,12 +158,12 @@ fn a_look_has_an_end_in_rows_and_in_bytes() {
     (0..10).for_each(|at| paint(&mut state, &format!("a{at}"), (at, if at == 9 { 8 } else { 7 })));
     let room = Room { rows: 4, bytes: usize::MAX, is_empty: true };
     let rare = query(&[("all", ""), ("colour", "8")], 100);
-    let part = state.list(&rare, room).expect("readable");
+    let part = state.list(&rare, room).expect("readable").expect("whole");
     assert_eq!((part.entries.len(), part.rest_after.map(|place| place.order)), (0, Some(3)), "found nothing so far");
     let all = query(&[("all", "")], 100);
-    let part = state.list(&all, Room { rows: 100, bytes: 0, is_empty: true }).expect("readable");
+    let part = state.list(&all, Room { rows: 100, bytes: 0, is_empty: true }).expect("readable").expect("whole");
     assert_eq!((part.entries.len(), part.rest_after.map(|place| place.order)), (1, Some(0)), "one in any case");
-    let part = state.list(&all, Room { rows: 100, bytes: 0, is_empty: false }).expect("readable");
+    let part = state.list(&all, Room { rows: 100, bytes: 0, is_empty: false }).expect("readable").expect("whole");
     assert_eq!((part.entries.len(), part.rest_after), (0, None), "where it began");
 }
 
@@ -296,7 +296,10 @@ fn reads_while_others_write(steps: Vec<Step>, page: u32) {
             Step::Reopen => {}
         }
         if at % 5 == 0 && !ended {
-            let part = state.list(&asked, Room { rows: 3, bytes: usize::MAX, is_empty: true }).expect("readable");
+            let part = state
+                .list(&asked, Room { rows: 3, bytes: usize::MAX, is_empty: true })
+                .expect("readable")
+                .expect("whole");
             seen.extend(part.entries.into_iter().map(|entry| entry.place.id));
             ended = part.rest_after.is_none();
             asked.after = part.rest_after.or(asked.after);

@@ -200,14 +200,19 @@ impl ShardMachine {
     /// Like [`Self::scan_rows`], for the first `limit` positions in a list with any source.
     pub(crate) fn places(
         &self,
-        list: &StoredList<'_>,
+        entity_type: &str,
+        list: (&str, &str),
         span: Span<'_>,
         limit: usize,
     ) -> Result<Result<Vec<Place>, Unavailable>, Error> {
+        let list = match self.look(|state| StoredList::open(state.entity_reader(), entity_type, list))? {
+            Ok(list) => list,
+            Err(unavailable) => return Ok(Err(unavailable)),
+        };
         let ranges = list.ranges(span);
         let ranges: Vec<_> = ranges.iter().map(|(start, end)| (start.as_slice(), end.as_slice())).collect();
-        match self.scan_ranges(list.entity_type, &ranges, limit)? {
-            Ok(parts) => list.merge(&parts, limit).map(Ok),
+        match self.scan_ranges(entity_type, &ranges, limit)? {
+            Ok(parts) => list.merge(&parts, span, limit).map(Ok),
             Err(unavailable) => Ok(Err(unavailable)),
         }
     }

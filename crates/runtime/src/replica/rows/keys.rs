@@ -6,7 +6,7 @@
 //! The rest of a key begins with its [`RowKind`].
 
 use super::RowKind;
-use quorate_entity::{EntityKey, GroupId, Row};
+use quorate_entity::{__private::IdRange, EntityKey, GroupId, Row};
 use quorate_storage::STATE_KEY_BYTES_MAX;
 use smallvec::SmallVec;
 
@@ -101,6 +101,14 @@ pub fn entity(entity: &EntityKey) -> Key {
 /// The key of the row whose first event has this number.
 pub fn history(entity: &EntityKey, sequence: u64) -> Key {
     with_entity(RowKind::Event, entity, &sequence.to_be_bytes())
+}
+
+/// The key range of the histories of the entities with these ids.
+pub fn histories_of(entity_type: &str, ids: &IdRange) -> (Vec<u8>, Vec<u8>) {
+    let start = [&of_type(RowKind::Event, entity_type)[..], &[ids.id_bytes], ids.prefix.as_bytes()].concat();
+    // The highest byte of an event's number is below 0xff, and so is each byte of an id.
+    let end = [&start[..], &[0xff]].concat();
+    (start, end)
 }
 
 /// The entity and the number in the key of an event.

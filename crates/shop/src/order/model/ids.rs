@@ -1,7 +1,12 @@
 //! The ids of an order's payment, shipments, returns and receipts. Each has the suffix of the order's id.
 
+use quorate_entity::__private::IdRange;
+
 /// Maximum length of an order id, in bytes. It bounds what a stock stores per reservation.
 pub const ID_BYTES_MAX: usize = 64;
+
+/// Length of the ids that the API makes: `ord_` and 26 characters in lower case.
+const MADE_ID_BYTES: u8 = 30;
 
 /// The id of an order's payment: `pay_` and the suffix of the order's id.
 pub fn payment_id(order_id: &str) -> String {
@@ -14,6 +19,14 @@ pub fn number(order_id: &str) -> String {
     let mut number = String::with_capacity(11);
     number.extend(letters(0).chain(letters(5).next().map(|_| '-')).chain(letters(5)));
     number
+}
+
+/// The ids with this [`number`] that the API can make. Programs can choose other ids with the same number.
+pub(super) fn made_with_number(number: &str) -> Option<IdRange> {
+    let (first, second) = number.split_once('-').filter(|(first, second)| first.len() == 5 && second.len() == 5)?;
+    let mut prefix = ["ord_", first, second].concat();
+    prefix.make_ascii_lowercase();
+    Some(IdRange { prefix, id_bytes: MADE_ID_BYTES })
 }
 
 /// `ful_`, the suffix of the order's id, and the number of the fulfillment from 1.

@@ -5,7 +5,7 @@
 //! The orders to ship have no list, because every order would pay for its row. They are nearly all of those with one of
 //! the statuses [`TO_SHIP_STATUSES`].
 
-use super::{OrderState, PaymentTrack, Status, StockTrack};
+use super::{OrderState, PaymentTrack, Status, StockTrack, ids};
 use crate::in_progress::{UNDER_WAY, UNDER_WAY_AS};
 use quorate_entity::{
     __private::{ListSource, RowBuffer},
@@ -16,6 +16,7 @@ use quorate_entity::{
 pub const ALL: &str = "all";
 pub const CUSTOMER: &str = "customer";
 pub const STATUS: &str = "status";
+/// An order whose id the API has made has no stored row in it. A replica finds that order by its id.
 pub const NUMBER: &str = "number";
 pub const SKU: &str = "sku";
 /// Of the address in lower case.
@@ -54,6 +55,7 @@ pub(crate) fn write_rows(state: &OrderState, buffer: &mut RowBuffer) {
 pub(crate) fn source(list: &str, of: &str) -> ListSource {
     match (list, of) {
         (ALL, "") => ListSource::Union { list: STATUS, values: Status::ALL.map(Status::name).into() },
+        (NUMBER, number) => ids::made_with_number(number).map_or(ListSource::Rows, ListSource::Ids),
         _ => ListSource::Rows,
     }
 }

@@ -37,7 +37,7 @@ impl Entity for Order {
     const IS_BUILT_IN: bool = true;
     const HANDLES_ERASURE: bool = true;
     const CODEC: Codec = Codec::Bincode;
-    const LISTS_VERSION: u16 = 4;
+    const LISTS_VERSION: u16 = 5;
     /// Nodes of 0.1.5 send this version with their queries.
     const LIST_QUERY_VERSION: u16 = 2;
     const SKIPS_UNDONE_VERSIONS: bool = true;

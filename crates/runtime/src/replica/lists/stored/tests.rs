@@ -1,7 +1,7 @@
 use super::*;
 use crate::{
     replica::{
-        ShardMachine,
+        Registry, ShardMachine,
         applied::{AppliedState, tests::checkpoint},
         entry::{Change, Item, Outcome},
         lists::{ListQuery, Room},
@@ -9,7 +9,7 @@ use crate::{
     request::{CausalChain, Cause},
 };
 use proptest::{collection::vec, prelude::*};
-use quorate_entity::{Context, Decision, Entity, EntityKey, GroupId, Row, encode_event};
+use quorate_entity::{__private::IdRange, Context, Decision, Entity, EntityKey, GroupId, Row, encode_event};
 use quorate_storage::MemoryStorage;
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -45,9 +45,10 @@ impl<const V: u16> Entity for Ticket<V> {
         rows
     }
 
-    fn list_source(list: &str, _of: &str) -> ListSource {
+    fn list_source(list: &str, of: &str) -> ListSource {
         match list {
             "all" if V > 1 => ListSource::Union { list: "status", values: STATUSES.into() },
+            "label" if V > 1 => ListSource::Ids(IdRange { prefix: format!("t_{of}"), id_bytes: 6 }),
             _ => ListSource::Rows,
         }
     }
@@ -98,7 +99,7 @@ fn query(lists: &[(&str, &str)], limit: u32) -> ListQuery {
 fn walk(state: &mut AppliedState, mut asked: ListQuery, mut between: impl FnMut(&mut AppliedState)) -> Vec<String> {
     let mut found = Vec::new();
     loop {
-        let part = state.list(&asked, Room { rows: 3, bytes: usize::MAX, is_empty: true }).unwrap();
+        let part = state.list(&asked, Room { rows: 3, bytes: usize::MAX, is_empty: true }).unwrap().unwrap();
         found.extend(part.entries.into_iter().map(|entry| entry.place.id));
         asked.after = part.rest_after;
         if asked.after.is_none() {
@@ -138,14 +139,51 @@ fn union_has_the_same_entries_without_rows_after_an_upgrade_and_gets_them_back()
 fn service_reads_a_union_after_a_position_and_up_to_an_order() {
     let machine = ShardMachine::open(GroupId(3), Arc::new(MemoryStorage::new()), registry::<2>(), 100).unwrap();
     machine.look_mut(fill);
-    let list = StoredList::new(machine.registry(), "ticket", "all", "");
     let ids = |after: Option<&Place>, last: u64, limit: usize| -> Vec<String> {
-        let places = machine.places(&list, Span { orders: (0, last), after }, limit).unwrap().unwrap();
+        let places = machine.places("ticket", ALL, Span { orders: (0, last), after }, limit).unwrap().unwrap();
         places.into_iter().map(|place| place.id).collect()
     };
     assert_eq!(ids(None, u64::MAX, 3), ["d", "b", "c"]);
     assert_eq!(ids(Some(&Place { order: 2, id: "b".into() }), 4, 3), ["c"]);
     assert_eq!(ids(Some(&Place { order: 5, id: "a".into() }), 1, 3), [""; 0]);
+}
+
+#[test]
+fn list_by_ids_has_entities_with_and_without_rows_in_one_order() {
+    let label = ("label", "x");
+    let check = |state: &mut AppliedState, rows: usize| {
+        assert_eq!(ids(state, &[label]), ["t_x002", "t_X003", "t_x001", "t_x4", "other"]);
+        assert_eq!(ids(state, &[("status", "done"), label]), ["t_x001", "t_x4"]);
+        assert_eq!(ids(state, &[label, ("status", "done")]), ["t_x001", "t_x4"]);
+        assert_eq!(ids(state, &[("label", "y")]), ["t_x005"]);
+        assert_eq!(walk(state, ListQuery { orders: (2, 3), ..query(&[label], 1) }, |_| {}), ["t_X003", "t_x001"]);
+        assert_eq!(stored_rows(state), rows);
+    };
+    let mut state = empty::<2>();
+    // Only the first two have the ids of their list. The last one has such an id, but another label.
+    for (id, order, status) in [("t_x001", 3, 1), ("t_x002", 1, 0), ("t_X003", 2, 0), ("t_x4", 4, 1), ("other", 5, 0)] {
+        stamp(&mut state, id, order, 0, "z");
+        stamp(&mut state, id, order, status, "x");
+    }
+    stamp(&mut state, "t_x005", 2, 1, "y");
+    check(&mut state, 10);
+    let mut state = reopen::<1>(state);
+    check(&mut state, 18);
+    check(&mut reopen::<2>(state), 10);
+}
+
+#[test]
+fn list_by_ids_fails_above_its_limit() {
+    let mut state = empty::<2>();
+    for number in 0..by_id::ENTITIES_MAX {
+        stamp(&mut state, &format!("t_x{number:03}"), 1, 0, "x");
+    }
+    let room = Room { rows: 1000, bytes: usize::MAX, is_empty: true };
+    let asked = query(&[("label", "x")], 1000);
+    assert_eq!(state.list(&asked, room).unwrap().unwrap().entries.len(), 256);
+    stamp(&mut state, "t_x999", 1, 0, "x");
+    let refusal = state.list(&asked, room).unwrap().unwrap_err();
+    assert!(refusal.to_string().ends_with("more than 256 ids in one shard begin with `t_x`"), "{refusal}");
 }
 
 proptest! {
