@@ -65,6 +65,9 @@ pub enum Effect {
         /// The reason why the task was given up.
         error: String,
     },
+    /// Store the events of this decision together. The owner puts it last in a decision with several events.
+    #[doc(hidden)]
+    JoinEvents,
     /// The form of `Ask` in the log: the next `count` effects are tells whose replies come back together.
     #[doc(hidden)]
     Gather {

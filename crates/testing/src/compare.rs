@@ -57,6 +57,7 @@ impl EffectTypes {
             | Effect::Gather { .. }
             | Effect::Erase
             | Effect::ForgetHistory
+            | Effect::JoinEvents
             | Effect::StartVersion(_)
             | Effect::Retire => {
                 return effect;

@@ -25,7 +25,7 @@ mod transfers;
 
 pub use answers::Answers;
 pub use entities::{
-    Entity, EntityCache, EntityReader, EntityRecord, EntityWriter, EventRecord, Rebuild, changed_at_ms, without_state,
+    Entity, EntityCache, EntityReader, EntityRecord, EntityWriter, EventRow, Rebuild, changed_at_ms, without_state,
 };
 pub use inspector::ListedId;
 pub use outbox::{Delivery, Gathering, Outgoing, QueuedTask};
@@ -44,7 +44,10 @@ use super::{
         moving::{Moving, tracking},
     },
 };
-use crate::replication::{self, Position};
+use crate::{
+    replication::{self, Position},
+    request::Unavailable,
+};
 use dead_letters::DeadLetters;
 use effects::EffectWriter;
 use feed::AppliedFeed;
@@ -255,8 +258,8 @@ impl AppliedState {
         erased::version(&self.overlay, entity_type)
     }
 
-    /// Reads the next rows of a list, with the states of their entities.
-    pub fn list(&mut self, asked: &ListQuery, room: Room) -> Result<ListPart, Error> {
+    /// See [`lists::read`].
+    pub fn list(&mut self, asked: &ListQuery, room: Room) -> Result<Result<ListPart, Unavailable>, Error> {
         let applied_index = self.meta.progress.position.map_or(0, |position| position.index);
         lists::read(&mut self.entity_writer(), applied_index, asked, room)
     }

@@ -73,3 +73,6 @@ fn drop_decided_effects(changes: &mut [ChangeRef<'_>]) {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

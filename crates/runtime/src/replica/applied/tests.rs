@@ -97,7 +97,7 @@ fn commands_of_clients_have_roots_of_their_own_in_all_shards() {
                 id: "ada",
                 command: entry::VersionedRef { version: 1, bytes: &[] },
             };
-            state.effect_writer().add(&entity(), tell, 0, chain).expect("applies");
+            state.effect_writer().add(&entity(), tell, 0, chain, &mut Default::default()).expect("applies");
         }
         assert_eq!(
             state.effect_writer().next_link(CausalChain { root: 7, length: 3 }),
@@ -324,7 +324,10 @@ fn timers_follow(steps: Vec<TimerStep>) {
     let mut state = state();
     let mut model: BTreeMap<(u64, u64), String> = BTreeMap::new();
     let schedule = |state: &mut AppliedState, effect: EffectRef<'_>| {
-        state.effect_writer().add(&entity(), effect, 0, CausalChain::default()).expect("applies")
+        state
+            .effect_writer()
+            .add(&entity(), effect, 0, CausalChain::default(), &mut Default::default())
+            .expect("applies")
     };
     for step in steps {
         match step {

@@ -149,6 +149,7 @@ pub enum EffectRef<'a> {
         attempts: u32,
         error: String,
     },
+    JoinEvents,
     Gather {
         tag: String,
         entity_type: String,
@@ -227,7 +228,9 @@ mod tests {
                 Effect::StartVersion(77),
                 Effect::dead_letter(task.clone(), 4, "no"),
                 Effect::TaskLetter { task, attempts: 5, error: "no".into() },
+                Effect::JoinEvents,
                 Effect::Retire,
+                Effect::Gather { tag: "reserve".into(), entity_type: "stock".into(), count: 300 },
             ],
             cause: Cause::Timer { at_ms: 5, number: 6 },
             chain: CausalChain { root: 1, length: 2 },

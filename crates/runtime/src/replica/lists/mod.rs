@@ -9,11 +9,13 @@
 //! position is an order and an id. It remains valid when its entity leaves the list, so a reader that continues from it
 //! sees no entity twice and misses none.
 
+mod by_id;
 mod counts;
 mod indexes;
 mod read;
 mod rebuild;
 mod rows;
+mod stored;
 mod unlisted;
 
 use crate::request::{Consistency, StoredState, Unavailable};
@@ -25,6 +27,7 @@ pub use indexes::{IndexRow, IndexSet, IndexStep, Indexes};
 pub use read::read;
 pub use rebuild::open;
 pub use rows::{ListWriter, Lists, Versions, of, write_rows};
+pub use stored::{Span, StoredList};
 pub use unlisted::Unlisted;
 
 /// Maximum number of entries in one answer.
