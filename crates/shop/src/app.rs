@@ -6,7 +6,7 @@ use crate::{
     Order, Payment, Reservation, Stock, console,
     gateway::{self, HttpGateway, PaymentGateway, Sandbox, StripeGateway},
     in_progress, openapi, payment, routes,
-    stock::batch::Batch,
+    stored::reserving::batch::Batch,
     webhooks,
 };
 use quorate_client::outbound::{self, Trust};

@@ -142,7 +142,6 @@ impl Shop {
             .entity::<Order>()
             .entity::<Payment>()
             .entity::<Stock>()
-            .entity::<crate::stock::batch::Batch>()
             .entity::<Reservation>()
             .entity::<Endpoints>()
             .entity::<Copies>()

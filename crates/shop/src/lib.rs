@@ -2,8 +2,7 @@
 //! and webhooks.
 //!
 //! ```text
-//!            Reserve / Undo: one chain over the order's SKUs, in sorted order
-//!   order ─▶ stock(a) ─▶ stock(b) ─▶ … ─▶ order
+//!   order ─▶ asks stock(a), stock(b), … at once ─▶ order
 //!     │
 //!     └────▶ payment ─▶ task "payment-gateway" ─▶ payment ─▶ order
 //! ```
@@ -18,7 +17,7 @@
 //! | [`webhooks`] | endpoints outside the cluster that receive events |
 //! | [`in_progress`] | orders, payments and reservations that wait for their next step |
 //! | `erasure`, [`retention`] | redact orders and payments on request; redact and delete by age |
-//! | `stored` | the bytes of an order's state, and the old forms of its commands |
+//! | `stored` | the bytes of an order's state, the old forms of its commands, and the old ways to reserve stock |
 //! | [`mod@app`] | registers all this with a cluster, and collects the routes |
 //!
 //! Entities are pure: they use no clock, no randomness and no I/O. Each has a folder of its own, with its routes.

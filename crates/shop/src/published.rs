@@ -64,6 +64,8 @@ impl Published for Stock {
             stock::Event::BackorderedTentatively { owner, quantity, done } => {
                 parts(&stock::Event::Backordered { owner: owner.clone(), quantity: *quantity, done: *done })
             }
+            // Claims change no level.
+            stock::Event::Claimed(_) | stock::Event::ClaimSettled { .. } => None,
             event => parts(event),
         }
     }

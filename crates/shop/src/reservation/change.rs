@@ -1,11 +1,11 @@
 //! A change of the items of a held reservation.
 //!
 //! ```text
-//! requested ─▶ a batch reserves the addition ─▶ changed | refused | abandoned ─▶ a batch resizes the holds ─▶ ended
+//! requested ─▶ reserve the addition ─▶ changed | refused | abandoned ─▶ resize the holds ─▶ ended
 //! ```
 //!
 //! The *addition* is the units that the new items need beyond the old ones. It has an owner of its own, so the units of
-//! the reservation stay held whatever happens to it. The second batch cannot fail: each stock releases the addition, and
+//! the reservation stay held whatever happens to it. The resize cannot fail: each stock releases the addition, and
 //! in the same decision sets the reservation's hold to the quantity that its items now have.
 //!
 //! A commit, a release, the expiry and an order change the status at once, even during a change. They apply to the items
@@ -15,12 +15,15 @@ use super::{Fact, Rejection, ReservationDecider, Status, StockTrack, request::me
 use crate::{
     order::Refusal,
     stock::{
-        Answer, Leg, Owner, Route,
-        batch::{Basket, Work},
+        Answer, Leg, Owner, Route, Step,
+        basket::{self, Basket},
     },
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+
+/// The tag of the asks that end a change.
+pub(super) const RESIZE: &str = "resize";
 
 /// A change that is in progress.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,18 +31,7 @@ pub struct Change {
     /// The new items; `None` once the change is decided.
     pub wanted: Option<Vec<Leg>>,
     /// The order that has taken the reservation during the change.
-    pub hand_over: Option<HandOver>,
-}
-
-/// The request of an order for the units of a reservation.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HandOver {
-    /// The order and all its legs.
-    pub route: Route,
-    /// The order may wait for stock.
-    pub may_wait: bool,
-    /// The order holds or queues every line.
-    pub queues_all: bool,
+    pub hand_over: Option<Route>,
 }
 
 impl ReservationDecider<'_> {
@@ -56,19 +48,23 @@ impl ReservationDecider<'_> {
         if items == state.items {
             return Ok(());
         }
-        let addition = |leg: &Leg| {
+        self.emit(Fact::ChangeRequested { items });
+        match self.addition() {
+            Some(addition) if !addition.legs.is_empty() => self.draft.effect(addition.try_all()),
+            _ => self.addition_answered(Answer::Reserved),
+        }
+        Ok(())
+    }
+
+    /// `None` unless a change waits for its addition.
+    pub(super) fn addition(&self) -> Option<Basket> {
+        let state = &self.draft.state;
+        let further = |leg: &Leg| {
             let quantity = leg.quantity.saturating_sub(quantity_of(&state.items, &leg.sku));
             (quantity > 0).then(|| Leg { sku: leg.sku.clone(), quantity })
         };
-        let legs: Vec<_> = items.iter().filter_map(addition).collect();
-        self.emit(Fact::ChangeRequested { items });
-        if legs.is_empty() {
-            self.addition_answered(Answer::Reserved);
-        } else {
-            let route = Route { owner: Owner::addition(self.context.id), done: 0, legs };
-            self.draft.effect(Work::ReserveAll(Basket { route, may_wait: false, cart: None }).begin());
-        }
-        Ok(())
+        let legs = state.change.as_ref()?.wanted.as_ref()?.iter().filter_map(further).collect();
+        Some(Basket { owner: Owner::addition(self.context.id), legs, may_wait: false })
     }
 
     /// Decides the change. Late and repeated answers change nothing.
@@ -91,8 +87,8 @@ impl ReservationDecider<'_> {
         };
         self.emit(outcome);
         let items = &self.draft.state.items;
-        let legs = skus.into_iter().map(|sku| Leg { quantity: quantity_of(items, &sku), sku }).collect();
-        self.draft.effect(Work::Resize(Route { owner: Owner::reservation(self.context.id), done: 0, legs }).begin());
+        let steps = skus.iter().map(|sku| (sku, Step::Resize { quantity: quantity_of(items, sku) }));
+        self.draft.effect(basket::ask(RESIZE, &Owner::reservation(self.context.id), steps));
     }
 
     /// Ends the change, and tells the stocks what has become of the reservation in the meantime.
@@ -100,7 +96,7 @@ impl ReservationDecider<'_> {
         let Some(Change { wanted: None, hand_over }) = self.draft.state.change.0.clone() else { return };
         self.emit(Fact::ChangeEnded);
         match (hand_over, self.draft.state.stock) {
-            (Some(hand_over), _) => self.pass_units(hand_over),
+            (Some(hand_over), _) => self.pass_units(&hand_over),
             (None, StockTrack::Committed) => self.commit_units(),
             (None, StockTrack::Undoing) => self.give_back(usize::MAX),
             (None, StockTrack::Reserving | StockTrack::Held | StockTrack::Clear) => {}
@@ -109,7 +105,7 @@ impl ReservationDecider<'_> {
 }
 
 /// `items` are sorted by SKU.
-fn quantity_of(items: &[Leg], sku: &str) -> u32 {
+pub(super) fn quantity_of(items: &[Leg], sku: &str) -> u32 {
     items.binary_search_by(|leg| leg.sku.as_str().cmp(sku)).map_or(0, |at| items[at].quantity)
 }
 

@@ -3,10 +3,10 @@
 //! The order of variants and fields is the stored format: append, never reorder, and raise the entity's
 //! version when a shape changes (src/tests/fixtures/README.md).
 
-use super::{HandOver, NewReservation, State, Status};
+use super::{NewReservation, State, Status};
 use crate::{
     order::Refusal,
-    stock::{Answer, Leg, Route},
+    stock::{Answer, Grant, Leg, Route},
 };
 use serde::{Deserialize, Serialize};
 
@@ -31,18 +31,18 @@ pub enum Command {
     Stock(Answer),
     /// From the retention: delete a reservation that has ended.
     Delete,
-    /// Like `Hold`, but all stocks are asked at once. Only old releases send it.
+    /// Like `Hold`. Only old releases send it.
     HoldAtOnce(NewReservation),
-    /// From an order: give it the held units, and reserve what it needs beyond them.
+    /// From an order: give it the held units.
     HandOver {
         /// The order and all its legs.
         route: Route,
         /// The order may wait for stock.
         may_wait: bool,
     },
-    /// Like `HoldAtOnce`, but no other owner is refused because of a reservation that fails.
+    /// Like `Hold`. An owner of 0.1.5 asks all stocks at once for this command.
     HoldAll(NewReservation),
-    /// Like `HandOver`, for an order that holds or queues every line.
+    /// Like `HandOver`. An owner of 0.1.5 holds or queues every line of the order only for this command.
     HandOverAll {
         /// The order and all its legs.
         route: Route,
@@ -54,8 +54,15 @@ pub enum Command {
         /// All units to hold. The same SKU can be in it several times.
         items: Vec<Leg>,
     },
-    /// From stock, about the further units that a change needs.
-    Addition(Answer),
+    /// From stock: try all legs of the reservation or of its addition, if it is still reserving.
+    AskStocks,
+    /// The replies to those tries, in the order of the legs.
+    StocksTried(Vec<Grant>),
+    /// From stock: the order holds the units that it needs of this reservation.
+    TakenOver {
+        /// The id of that order.
+        order_id: String,
+    },
     /// From stock: every stock holds the quantity that the items have after a change.
     Resized,
 }
@@ -136,7 +143,7 @@ pub enum Fact {
     /// Every stock holds the quantity that the items have.
     ChangeEnded,
     /// An order took the reservation during a change, and gets the units after it.
-    HandOverDelayed(HandOver),
+    HandOverDelayed(Route),
 }
 
 /// A reservation's reply to a command.

@@ -1,11 +1,11 @@
 //! A standalone reservation: units of several SKUs, all or none, held for a limited time without an order.
 //!
 //! ```text
-//! hold ─▶ stock(a) ─▶ stock(b) ─▶ … ─▶ held ─▶ committed | released | expired
-//!             └──────────┴─▶ rejected: granted legs are released
+//! hold ─▶ stock(a), stock(b), … ─▶ held ─▶ committed | released | expired
+//!             └─▶ rejected: granted legs are released
 //! ```
 //!
-//! It asks the same stocks in the same ways as an order ([`crate::stock`]). It keeps its deadline
+//! It asks the same stocks in the same way as an order ([`crate::stock`]). It keeps its deadline
 //! itself, with a durable timer; the stocks have no deadline for it. So one place decides whether a
 //! commit came in time. Once it has accepted a commit, every stock still holds its leg, none can refuse, and the
 //! reservation needs no answer. And an extension costs one command, however many SKUs there are.
@@ -22,7 +22,7 @@ pub(crate) mod routes;
 mod state;
 mod view;
 
-pub use change::{Change, HandOver};
+pub use change::Change;
 pub use messages::{Command, Event, Fact, Rejection, Reply};
 pub use request::{
     ChangeReservation, ExtendReservation, MakeReservation, NewReservation, ReserveItem, TTL_MAX_MS, TTL_MIN_MS,
@@ -33,15 +33,18 @@ pub use view::ReservationView;
 use crate::{
     order::{self, Order},
     stock::{
-        self, Answer, Owner,
-        batch::{Basket, CHAIN_LEGS_MAX, Cart, Work},
+        self, Answer, Grant, Owner, Route, Step,
+        basket::{self, Basket},
     },
+    stored::reserving::without_asks,
 };
-use quorate_entity::{Codec, Context, Decision, Draft, Effect, Entity, Row};
+use quorate_entity::{Codec, Context, Decision, Draft, Effect, Entity, Replies, Row};
 
 /// Maximum length of a reservation id, in bytes. It bounds what a stock stores per reservation.
 pub const ID_BYTES_MAX: usize = 64;
 const DUE_TIMER: &str = "due";
+/// The tag of the asks that give the units to an order. The id of that order follows.
+const TAKE_OVER: &str = "take-over:";
 
 /// The entity; its id is `res_…`.
 pub struct Reservation;
@@ -71,7 +74,9 @@ impl Entity for Reservation {
             command,
             Command::Due
                 | Command::Stock(_)
-                | Command::Addition(_)
+                | Command::AskStocks
+                | Command::StocksTried(_)
+                | Command::TakenOver { .. }
                 | Command::Resized
                 | Command::Delete
                 | Command::HandOver { .. }
@@ -82,6 +87,19 @@ impl Entity for Reservation {
             Ok(()) if from_client => decider.draft.accept_with(|after| Reply::Reservation(Box::new(after.clone()))),
             Ok(()) => decider.draft.accept(Reply::Ack),
         }
+    }
+
+    fn decide_without_asks(state: &State, command: Command, context: &Context<'_>) -> Decision<Self> {
+        without_asks::decide_reservation(state, command, context)
+    }
+
+    fn replied(replies: Replies) -> Option<Command> {
+        Some(match replies.tag.as_str() {
+            basket::TRY => Command::StocksTried(basket::grants(&replies)),
+            basket::UNDO => Command::Stock(Answer::Undone),
+            change::RESIZE => Command::Resized,
+            tag => Command::TakenOver { order_id: tag.strip_prefix(TAKE_OVER)?.to_owned() },
+        })
     }
 
     fn evolve(state: &mut State, event: &Event) {
@@ -105,11 +123,10 @@ struct ReservationDecider<'a> {
 impl ReservationDecider<'_> {
     fn handle(&mut self, command: Command) -> Result<(), Rejection> {
         match command {
-            Command::Hold(wanted) => self.hold(wanted, None)?,
-            Command::HoldAtOnce(wanted) => self.hold(wanted, Some(Work::Reserve))?,
-            Command::HoldAll(wanted) => self.hold(wanted, Some(Work::ReserveAll))?,
-            Command::HandOver { route, may_wait } => self.hand_over(HandOver { route, may_wait, queues_all: false }),
-            Command::HandOverAll { route, may_wait } => self.hand_over(HandOver { route, may_wait, queues_all: true }),
+            Command::Hold(wanted) | Command::HoldAtOnce(wanted) | Command::HoldAll(wanted) => self.hold(wanted)?,
+            Command::HandOver { route, .. } | Command::HandOverAll { route, .. } => self.hand_over(route),
+            Command::TakenOver { order_id } => self.draft.effect(Owner::order(&order_id).wake()),
+            Command::AskStocks => self.ask_stocks(),
             _ if !self.draft.state.exists() => return Err(Rejection::NotFound),
             Command::Commit => self.commit()?,
             Command::Release => self.release()?,
@@ -118,14 +135,13 @@ impl ReservationDecider<'_> {
             Command::Delete => self.delete()?,
             Command::Stock(answer) => self.heard(answer),
             Command::Change { items } => self.change(items)?,
-            Command::Addition(answer) => self.addition_answered(answer),
+            Command::StocksTried(grants) => self.stocks_tried(&grants),
             Command::Resized => self.resized(),
         }
         Ok(())
     }
 
-    /// Without the work of a batch, a chain asks the stocks, unless it would be too long.
-    fn hold(&mut self, wanted: NewReservation, work: Option<fn(Basket) -> Work>) -> Result<(), Rejection> {
+    fn hold(&mut self, wanted: NewReservation) -> Result<(), Rejection> {
         if self.draft.state.exists() {
             return Err(Rejection::AlreadyExists);
         }
@@ -135,22 +151,38 @@ impl ReservationDecider<'_> {
         let ttl_ms = wanted.ttl_ms;
         let items = request::merge(wanted.items).map_err(|detail| Rejection::Invalid { detail })?;
         self.emit(Fact::Requested { items, ttl_ms });
-        let Some((sku, route)) = self.draft.state.route(self.context.id) else { return Ok(()) };
-        let is_short = route.legs.len() <= CHAIN_LEGS_MAX;
-        let basket = Basket { route, may_wait: false, cart: None };
-        match work {
-            None if is_short => {
-                self.tell_stock(sku, &stock::Command::Reserve { route: basket.route, may_wait: false });
-            }
-            None => self.draft.effect(Work::Reserve(basket).begin()),
-            Some(work) => self.draft.effect(work(basket).begin()),
-        }
+        self.ask_stocks();
         Ok(())
     }
 
-    fn hand_over(&mut self, hand_over: HandOver) {
+    /// The units that the reservation or its addition is reserving.
+    fn basket(&self) -> Option<Basket> {
+        let state = &self.draft.state;
+        if !state.exists() || state.stock != StockTrack::Reserving {
+            return self.addition();
+        }
+        Some(Basket { owner: Owner::reservation(self.context.id), legs: state.items.clone(), may_wait: false })
+    }
+
+    fn ask_stocks(&mut self) {
+        if let Some(basket) = self.basket() {
+            self.draft.effect(basket.try_all());
+        }
+    }
+
+    fn stocks_tried(&mut self, grants: &[Grant]) {
+        let Some((answer, tells)) = self.basket().map(|basket| basket.conclude(grants)) else { return };
+        tells.into_iter().for_each(|tell| self.draft.effect(tell));
+        match answer {
+            Some(answer) if self.draft.state.is_changing() => self.addition_answered(answer),
+            Some(answer) => self.heard(answer),
+            None => {}
+        }
+    }
+
+    fn hand_over(&mut self, route: Route) {
         let id = self.context.id;
-        let order_id = hand_over.route.owner.id().to_owned();
+        let order_id = route.owner.id().to_owned();
         let status = self.draft.state.status_at(self.context.now_ms);
         if status != Status::Held {
             let detail = if self.draft.state.exists() {
@@ -163,17 +195,16 @@ impl ReservationDecider<'_> {
         self.emit(Fact::HandedOver { order_id });
         self.draft.effect(Effect::cancel_schedule(DUE_TIMER));
         if self.draft.state.is_changing() {
-            self.emit(Fact::HandOverDelayed(hand_over));
+            self.emit(Fact::HandOverDelayed(route));
         } else {
-            self.pass_units(hand_over);
+            self.pass_units(&route);
         }
     }
 
-    fn pass_units(&mut self, HandOver { route, may_wait, queues_all }: HandOver) {
-        let skus = self.draft.state.items.iter().map(|leg| leg.sku.clone()).collect();
-        let basket = Basket { route, may_wait, cart: Some(Cart { id: self.context.id.to_owned(), skus }) };
-        let work = if queues_all { Work::ReserveAll(basket) } else { Work::Reserve(basket) };
-        self.draft.effect(work.begin());
+    fn pass_units(&mut self, Route { owner, legs, .. }: &Route) {
+        let step = |sku| Step::TakeOver { cart: self.context.id.to_owned(), quantity: change::quantity_of(legs, sku) };
+        let steps = self.draft.state.items.iter().map(|leg| (&leg.sku, step(&leg.sku)));
+        self.draft.effect(basket::ask(&format!("{TAKE_OVER}{}", owner.id()), owner, steps));
     }
 
     fn commit(&mut self) -> Result<(), Rejection> {
@@ -192,7 +223,7 @@ impl ReservationDecider<'_> {
         }
         let commit = stock::Command::Commit(Owner::reservation(self.context.id));
         let skus: Vec<_> = self.draft.state.items.iter().map(|leg| leg.sku.clone()).collect();
-        skus.into_iter().for_each(|sku| self.tell_stock(sku, &commit));
+        skus.into_iter().for_each(|sku| self.draft.effect(stock::tell(&sku, &commit)));
     }
 
     fn release(&mut self) -> Result<(), Rejection> {
@@ -264,23 +295,16 @@ impl ReservationDecider<'_> {
 
     /// Releases the first `legs` of the requested legs. Does nothing during a change, whose end calls it again.
     fn give_back(&mut self, legs: usize) {
-        if self.draft.state.is_changing() {
+        if legs == 0 || self.draft.state.is_changing() {
             return;
         }
-        let Some((sku, undo)) = self.draft.state.undo(self.context.id, legs) else { return };
-        if self.draft.state.items.len() > CHAIN_LEGS_MAX {
-            self.draft.effect(Work::Undo(undo).begin());
-        } else {
-            self.tell_stock(sku, &stock::Command::Undo(undo));
-        }
+        let items = self.draft.state.items.iter().take(legs);
+        let steps = items.map(|leg| (&leg.sku, Step::Undo { quantity: leg.quantity, is_committed: false }));
+        self.draft.effect(basket::ask(basket::UNDO, &Owner::reservation(self.context.id), steps));
     }
 
     fn emit(&mut self, fact: Fact) {
         self.draft.emit(Event { at_ms: self.context.now_ms, fact });
-    }
-
-    fn tell_stock(&mut self, sku: String, command: &stock::Command) {
-        self.draft.effect(stock::tell(&sku, command));
     }
 }
 

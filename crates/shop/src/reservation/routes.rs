@@ -1,7 +1,6 @@
 //! `/v1/reservations`.
 //!
-//! A reservation is made, committed and released by chains over its SKUs. Each response waits for its
-//! chain, so that a client finds the stocks as the response says.
+//! Each response waits for the stocks, so that a client finds them as the response says.
 
 mod items;
 
@@ -11,10 +10,8 @@ use crate::{
     order::Refusal,
     problem::invalid,
     reservation::{self, Command, ExtendReservation, MakeReservation, Refused, Rejection, Reply, Status},
-    stock::{
-        self, Owner,
-        batch::{LEGS_MIN, Way},
-    },
+    stock::{self, Owner},
+    stored::reserving::without_asks,
 };
 use axum::{
     extract::Path,
@@ -61,26 +58,19 @@ pub fn routes() -> Routes {
     )
 )]
 pub async fn make(reservation: Form<MakeReservation>) -> Result<Response, Problem> {
-    let mut change = reservation.check(MakeReservation::validate)?;
-    if let Command::Hold(wanted) = &change.value
-        && wanted.items.len() >= LEGS_MIN
-    {
-        let wanted = wanted.clone();
-        change.value = match Way::choose(&change.api.cluster, wanted.items.len(), false)? {
-            Way::Chain => Command::Hold(wanted),
-            Way::AllLegs => Command::HoldAll(wanted),
-        };
-    }
+    let change = reservation.check(MakeReservation::validate)?;
     // The key determines the reservation's id, so a retry reaches the same reservation through any node.
     let id = match &change.conditions.key {
         Some(key) => identity::derived_id("res_", ROUTE, key),
         None => identity::random_id("res_"),
     };
     let api = change.api.clone();
-    let answer = write(&id, change).await?;
+    let answer = write(&id, change.map(|command| without_asks::hold_command(&api.cluster, command))).await?;
     let entity = api.cluster.entity::<Reservation>(id.as_str());
     let mut response = match first_outcome(&api, &entity, answer.version).await? {
-        Snapshot { state: reservation::State { refused: Some(refused), .. }, .. } => {
+        Snapshot { state: reservation::State { refused: Some(refused), .. }, version, .. } => {
+            // The SKUs after the refused one get their units back by tells.
+            entity.until_told(version, stock::Stock::TYPE, stock::TOLD_WAIT).await;
             let mut response = out_of_stock(&refused).into_response();
             if answer.replayed {
                 reply::mark_replayed(&mut response);
@@ -177,7 +167,7 @@ async fn change<T>(
     let Answer { reply, version, replayed, receipt } = write(&id, change).await?;
     let Reply::Reservation(state) = reply else { return Err(no_answer::<Reservation>(&id)) };
     let entity = api.cluster.entity::<Reservation>(id.as_str());
-    // A chain in progress always finishes, and its result stays the same. So every retry gets the same response.
+    // A step in progress always finishes, and its result stays the same. So every retry gets the same response.
     // An extension does not wait for a change of the items.
     let (state, version) = match state.is_settled() || state.status == Status::Held {
         true => (*state, version),

@@ -5,7 +5,7 @@ use crate::{
     in_progress::{UNDER_WAY, UNDER_WAY_AS},
     order::lists::{ALL, STATUS},
     order::{Reason, Refusal},
-    stock::{Leg, Owner, Route, Undo, UndoLeg},
+    stock::Leg,
     tail::Tail,
 };
 use quorate_entity::{Row, newest_first};
@@ -216,20 +216,6 @@ impl State {
             true => Ok(()),
             false => Err(format!("it is {}, and its stock {:?}", self.status, self.stock)),
         }
-    }
-
-    /// The first SKU, and the chain over all SKUs.
-    pub(super) fn route(&self, id: &str) -> Option<(String, Route)> {
-        let first = self.items.first()?.sku.clone();
-        Some((first, Route { owner: Owner::reservation(id), done: 0, legs: self.items.clone() }))
-    }
-
-    /// The chain that undoes the first `legs` SKUs.
-    pub(super) fn undo(&self, id: &str, legs: usize) -> Option<(String, Undo)> {
-        let leg = |leg: &Leg| UndoLeg { sku: leg.sku.clone(), quantity: leg.quantity, is_committed: false };
-        let legs: Vec<_> = self.items.iter().take(legs).map(leg).collect();
-        let first = legs.first()?.sku.clone();
-        Some((first, Undo { owner: Owner::reservation(id), legs }))
     }
 }
 

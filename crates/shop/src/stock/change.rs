@@ -121,7 +121,7 @@ fn shown(sku: &str, reply: Reply, version: u64) -> Result<(StockView, Outcome), 
         // Format 2 does not say whether anything changed.
         Reply::Levels(levels) => StockView::of_levels(sku, &levels, version)
             .map(|view| (view, if version == 1 { Outcome::Created } else { Outcome::Changed })),
-        Reply::Ack => None,
+        Reply::Ack | Reply::Tried(_) => None,
     };
     shown.ok_or_else(|| Unavailable::Invalid { detail: format!("the stock of {sku} answered without its levels") })
 }

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 /// Maximum wait for the stocks of a parcel. They remember only their last parcels, so an old one is never found.
 const PARCEL_WAIT: Duration = Duration::from_secs(2);
 /// Maximum wait for the shard of an owner, before the stocks are asked.
-const TOLD_WAIT: Duration = Duration::from_secs(1);
+pub(crate) const TOLD_WAIT: Duration = Duration::from_secs(1);
 
 /// Waits until the stocks have taken the units of a parcel off their shelves, but not beyond `deadline`.
 pub(crate) async fn until_cleared(cluster: &Cluster, id: &str, skus: impl Iterator<Item = &str>, deadline: Instant) {

@@ -3,7 +3,8 @@
 //! The order of variants and fields is the stored format: append, never reorder, and raise the entity's
 //! version when a shape changes (src/tests/fixtures/README.md).
 
-use super::{Levels, Owner, State, Survey, steps::Request};
+use super::{Claim, Grant, Levels, Owner, Restock, State, Step, Survey, Undo};
+use crate::stored::reserving::requests::Request;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -25,7 +26,7 @@ pub enum Command {
         /// Free text for the history.
         reason: String,
     },
-    /// Hold a leg for its owner.
+    /// From a chain: hold a leg for its owner.
     Reserve {
         /// The owner's chain. Its first leg is for this stock.
         route: Route,
@@ -34,11 +35,11 @@ pub enum Command {
     },
     /// Commit the units that this owner holds: they leave the stock. There is no answer, because it cannot fail.
     Commit(Owner),
-    /// Undo a leg.
+    /// From a chain: undo a leg.
     Undo(Undo),
-    /// From itself: continue to serve backorders.
+    /// From itself: continue to serve backorders, and to settle claims.
     Serve,
-    /// Put units back that a customer returned.
+    /// From a chain: put units back that a customer returned.
     Restock(Restock),
     /// Set what is given, and leave the rest.
     Update {
@@ -68,7 +69,7 @@ pub enum Command {
         /// The number of the last change by people that is archived.
         last_supply: u64,
     },
-    /// From a batch, which asks many stocks at once.
+    /// From a batch. Chains and batches are the ways of releases up to 0.1.5.
     Batched(Request),
     /// The units of this owner are no longer tentative.
     Keep(Owner),
@@ -83,6 +84,13 @@ pub enum Command {
     UndoCleared(Undo),
     /// Remove the SKU, unless an order or a reservation needs it.
     Remove,
+    /// From an order or a reservation: reserve units, or give them back.
+    Step {
+        /// The order or reservation whose units these are.
+        owner: Owner,
+        /// The change of its units.
+        step: Step,
+    },
 }
 
 /// A change that people make to a stock.
@@ -135,7 +143,7 @@ pub enum Outcome {
     Unchanged,
 }
 
-/// The remaining legs of an owner's chain, the current one first.
+/// The legs of an owner. A chain has only the remaining ones.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Route {
     /// The order or reservation that gets the units and the answer.
@@ -157,37 +165,6 @@ pub struct Leg {
     /// Number of units.
     #[schema(minimum = 1)]
     pub quantity: u32,
-}
-
-/// The remaining legs of a chain that undoes reservations, the current one first.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Undo {
-    /// The order or reservation that gives the units back, and gets the answer.
-    pub owner: Owner,
-    /// The legs that are not undone yet, the current one first.
-    pub legs: Vec<UndoLeg>,
-}
-
-/// The remaining legs of a chain that restocks a return, the current one first.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Restock {
-    /// The order whose items were returned.
-    pub order_id: String,
-    /// The id by which a stock recognises a repeated return.
-    pub return_id: String,
-    /// The legs that are not restocked yet, the current one first.
-    pub legs: Vec<Leg>,
-}
-
-/// The units of one SKU that an owner gives back.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UndoLeg {
-    /// The SKU that the units belong to.
-    pub sku: String,
-    /// Number of units.
-    pub quantity: u32,
-    /// True if the owner has committed the leg. The commit itself may still be on its way.
-    pub is_committed: bool,
 }
 
 /// A change to the stock of one SKU.
@@ -243,7 +220,7 @@ pub enum Event {
         owner: Owner,
         /// Number of units that it waits for.
         quantity: u32,
-        /// Number of legs in the owner's chain before this one.
+        /// Number of the owner's SKUs that sort before this one.
         done: u16,
     },
     /// New stock arrived: the first owners in the queue now hold their units.
@@ -300,7 +277,7 @@ pub enum Event {
     },
     /// The whole state. It replaces the events before it.
     Snapshot(Box<State>),
-    /// Like `Reserved`, for an owner that may still lack other SKUs.
+    /// Like `Reserved`, for an owner that may still lack other SKUs. It adds to the units that the owner has from a cart.
     ReservedTentatively {
         /// The order or reservation that holds the units.
         owner: Owner,
@@ -337,6 +314,13 @@ pub enum Event {
         /// Number of free units that have replaced missing ones. They are no longer on hand.
         replaced: u64,
     },
+    /// A request waits at the end of the line of claims.
+    Claimed(Claim),
+    /// The first claim has left the line. If it was granted, the next events say so.
+    ClaimSettled {
+        /// The owner of the claim.
+        owner: Owner,
+    },
 }
 
 /// A stock's reply to a command.
@@ -345,7 +329,7 @@ pub enum Event {
 pub enum Reply {
     /// To `Put`, `Update` and `Adjust`: the levels after the command.
     Levels(Levels),
-    /// To commands from other entities. They get their answer as a separate command.
+    /// To commands from other entities, except for tries.
     Ack,
     /// To `Supply`: the levels after the command.
     Supplied {
@@ -367,6 +351,8 @@ pub enum Reply {
         /// Number of reserved or unshipped units that are not on the shelf.
         missing: u64,
     },
+    /// To a try.
+    Tried(Grant),
 }
 
 /// The reason why a stock refused a command.
@@ -459,33 +445,5 @@ impl Event {
             }
             _ => None,
         }
-    }
-}
-
-impl Route {
-    /// The current leg, if it is for this SKU.
-    pub(super) fn leg_of(&self, sku: &str) -> Option<&Leg> {
-        self.legs.first().filter(|leg| leg.sku == sku)
-    }
-
-    /// The next SKU and the remaining chain; or, at the end, the owner to answer.
-    pub(super) fn next(mut self) -> Result<(String, Route), Owner> {
-        if self.legs.len() < 2 {
-            return Err(self.owner);
-        }
-        self.legs.remove(0);
-        self.done += 1;
-        Ok((self.legs[0].sku.clone(), self))
-    }
-}
-
-impl Undo {
-    /// Like [`Route::next`].
-    pub(super) fn next(mut self) -> Result<(String, Undo), Owner> {
-        if self.legs.len() < 2 {
-            return Err(self.owner);
-        }
-        self.legs.remove(0);
-        Ok((self.legs[0].sku.clone(), self))
     }
 }

@@ -1,22 +1,17 @@
 //! The stock of one SKU: its levels, its open reservations and its backorders.
 //!
-//! An owner is an order or a standalone reservation, and each of its SKUs is one *leg*. An order with several SKUs
-//! uses a *batch*, which asks all stocks at once. So does a reservation with four or more.
-//!
-//! The other owners use a *chain*. So do small orders that a program places as entities.
-//! The owner sends a command to the stock of its first SKU, sorted by name. Each stock that grants
-//! its leg passes the rest on to the next stock, and the last one answers the owner. A stock that refuses
-//! answers the owner at once, and the owner then undoes the legs that were granted.
+//! An owner is an order or a standalone reservation, and each of its SKUs is one *leg*. It asks the stocks of all its legs
+//! at once.
 //!
 //! ```text
-//!            ┌────────────▶ refused
-//! Reserve ───┼─▶ open ────▶ committed | released
-//!            └─▶ waiting ─▶ open, when stock comes in; first come, first served
+//!        ┌────────────▶ refused
+//! try ───┼─▶ open ────▶ committed | released
+//!  ▲     ├─▶ waiting ─▶ open, when stock comes in; first come, first served
+//!  └─────┴── claim, while the tentative units of others decide the answer
 //! ```
 //!
 //! Units are held until their owner commits or undoes them. The owner keeps its deadline itself, if it has one. So
-//! a commit cannot fail and needs no answer: the owner tells all its SKUs at once. An undo can arrive before the
-//! commit that it undoes. It then releases the held units, and the commit finds nothing to do.
+//! a commit cannot fail and needs no answer: the owner tells all its SKUs at once.
 //!
 //! | module | contents |
 //! |---|---|
@@ -26,26 +21,25 @@
 //! | `snapshots`, `archive` | limit the history; keep the changes by people that it loses |
 //! | `sku` | valid SKUs, and their entity ids |
 //! | `lists` | the list rows of a stock, and the lists that a search reads |
-//! | `legs` | decides one leg of a chain |
-//! | `batch`, `steps` | ask many stocks at once; decide those requests |
+//! | `basket` | the rule by which an owner reserves several SKUs |
+//! | `steps`, `claims` | decide an owner's requests; decide tries, and settle claims |
 //! | `commits` | waits for commits, for the responses to clients |
 //! | `removal` | decides the removal of a SKU |
-//! | `restock` | decides returns from customers |
 //! | `serve` | serves the backorder queue |
 //! | `open`, `queue`, `state` | the state, with its indexes |
 //! | `owner` | the owner of a reservation, and the answers that it gets |
 //!
 //! CONSERVATION: `on_hand = supplied + returned − committed`, `reserved = Σ open`, `reserved ≤ on_hand`,
 //! `backordered = Σ waiting`. A decision costs O(log n) in the number of open reservations and
-//! backorders, plus the cost of those that it opens or ends itself.
+//! backorders, plus the cost of those that it opens or ends itself. While claims wait, it also copies the state.
 
 pub(crate) mod archive;
-pub(crate) mod batch;
+pub(crate) mod basket;
 #[doc(hidden)]
 pub mod change;
+pub(crate) mod claims;
 mod commits;
 pub(crate) mod import;
-mod legs;
 #[doc(hidden)]
 pub mod lists;
 mod messages;
@@ -54,32 +48,34 @@ mod owner;
 mod queue;
 mod removal;
 mod requests;
-mod restock;
 pub(crate) mod routes;
-mod serve;
+pub(crate) mod serve;
 mod shelf;
 pub mod sku;
 pub(crate) mod snapshots;
 mod state;
-pub(crate) mod steps;
+mod steps;
 mod supply;
 mod survey;
 
-pub(crate) use commits::{until_cleared, until_committed};
+pub use crate::stored::reserving::chain::{Restock, Undo, UndoLeg};
+pub use claims::{Claim, Grant};
+pub(crate) use commits::{TOLD_WAIT, until_cleared, until_committed};
 pub use import::{ImportedStock, RefusedRow};
 pub use lists::LIST;
-pub use messages::{
-    Command, Event, Leg, Outcome, Rejection, Reply, Restock, Route, Setting, Supply, Undo, UndoLeg, Units,
-};
+pub use messages::{Command, Event, Leg, Outcome, Rejection, Reply, Route, Setting, Supply, Units};
 pub use open::Open;
 pub use owner::{Answer, Owner};
 pub use queue::{Queue, Waiting};
 pub use requests::{AdjustStock, ImportStock, PutStock, SKU_BYTES_MAX, SetStock, StockRow, StockView, UpdateStock};
-pub use restock::RETURNS_REMEMBERED;
 pub use shelf::{Shelf, Survey};
 pub use state::{Levels, State};
+pub use steps::{RETURNS_REMEMBERED, Step, Wanted};
 
-use crate::tail::Tail;
+use crate::{
+    stored::reserving::{self, chain},
+    tail::Tail,
+};
 use quorate_entity::{__private::RowBuffer, Codec, Context, Decision, Effect, Entity, Row};
 use std::borrow::Cow;
 
@@ -91,7 +87,7 @@ pub const ON_HAND_MAX: u64 = 1_000_000_000_000;
 pub const RESERVATIONS_MAX: usize = 8192;
 /// Maximum number of owners that wait for one SKU. Beyond it, new ones are refused.
 pub const BACKORDERS_MAX: usize = 2048;
-/// Maximum number of backorders that one decision serves. The next decision follows at once for the rest.
+/// Maximum number of backorders that one decision serves, and of claims that it settles. The next decision follows at once for the rest.
 pub const SERVE_BATCH_MAX: usize = 64;
 
 /// The entity; its id is [`sku::entity_id`] of the SKU.
@@ -117,6 +113,7 @@ impl Entity for Stock {
             let setting = Setting { units: on_hand.map(Units::OnHand), backorder_limit, create };
             supply::decide_plain(state, Supply::Set(setting), context)
         };
+        let goes_on = matches!(command, Command::Serve);
         let mut decision = match command {
             Command::Put { on_hand, backorder_limit } => set(Some(on_hand), Some(backorder_limit), true),
             Command::Update { on_hand, backorder_limit, create } => set(on_hand, backorder_limit, create),
@@ -124,18 +121,20 @@ impl Entity for Stock {
             Command::Supply(supply) => supply::decide(state, supply, context),
             Command::Clear { owner, id, quantity } => shelf::clear(state, owner, id, quantity, context),
             Command::Track(survey) => shelf::track(state, survey),
-            Command::Reserve { route, may_wait } => legs::reserve(state, route, may_wait, context),
-            Command::Commit(owner) => legs::commit(state, owner, context),
-            Command::Undo(undo) => legs::give_back(state, undo, context),
-            Command::UndoCleared(undo) => legs::give_back_cleared(state, undo, context),
+            Command::Reserve { route, may_wait } => chain::reserve(state, route, may_wait, context),
+            Command::Commit(owner) => steps::commit(state, owner, context),
+            Command::Undo(undo) => chain::undo(state, undo, false, context),
+            Command::UndoCleared(undo) => chain::undo(state, undo, true, context),
             Command::Snapshot { last_supply } => return snapshots::decide(state, last_supply, context),
-            Command::Batched(request) => steps::decide(state, request, context),
+            Command::Batched(request) => reserving::requests::decide(state, request, context),
+            Command::Step { owner, step } => steps::decide(state, owner, step, context),
             Command::Keep(owner) => steps::keep(state, owner, context),
             Command::Reshelve { owner, quantity } => shelf::reshelve(state, owner, quantity),
             Command::Remove => removal::decide(state),
             Command::Serve => serve::go_on(state, context),
-            Command::Restock(returned) => restock::restock(state, returned, context),
+            Command::Restock(returned) => chain::restock(state, returned, context),
         };
+        claims::settle(state, &mut decision, goes_on, context);
         // The state counts the events, because changes by people refer to each other by number.
         if let Decision::Accept { events, .. } = &mut decision
             && !events.is_empty()

@@ -23,7 +23,7 @@ pub enum Owner {
     Addition(#[serde(deserialize_with = "quorate_entity::__private::shared::text")] Arc<str>),
 }
 
-/// A stock's answer to an owner. `done` is the number of legs in the chain before the one that the answer is about.
+/// The answer that an owner gets from its stocks. `done` is the number of legs before the one that the answer is about.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
@@ -47,7 +47,7 @@ pub enum Answer {
         /// The SKU that the owner waits for.
         sku: String,
     },
-    /// This leg has waited and is now held. The legs after it must still be requested.
+    /// This leg has waited and is now held.
     Served {
         /// Number of legs before the one that was served.
         done: u16,
@@ -79,11 +79,19 @@ impl Owner {
         }
     }
 
-    pub(super) fn tell(&self, answer: Answer) -> Effect {
+    /// An addition gets no such tell, because it never waits for new stock.
+    pub(crate) fn tell(&self, answer: Answer) -> Effect {
         match self {
             Self::Order(id) => Effect::tell::<Order>(&**id, &order::Command::Stock(answer)),
-            Self::Reservation(id) => Effect::tell::<Reservation>(&**id, &reservation::Command::Stock(answer)),
-            Self::Addition(id) => Effect::tell::<Reservation>(&**id, &reservation::Command::Addition(answer)),
+            _ => Effect::tell::<Reservation>(self.id(), &reservation::Command::Stock(answer)),
+        }
+    }
+
+    /// Tells the owner to try all its legs.
+    pub(crate) fn wake(&self) -> Effect {
+        match self {
+            Self::Order(id) => Effect::tell::<Order>(&**id, &order::Command::AskStocks),
+            _ => Effect::tell::<Reservation>(self.id(), &reservation::Command::AskStocks),
         }
     }
 }

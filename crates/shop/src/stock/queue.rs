@@ -11,7 +11,7 @@ pub struct Waiting {
     pub owner: Owner,
     /// Number of units that it waits for.
     pub quantity: u32,
-    /// Number of legs in the owner's chain before this one.
+    /// Number of the owner's SKUs that sort before this one.
     pub done: u16,
 }
 

@@ -12,7 +12,9 @@ pub(super) fn decide(state: &State) -> Decision<Stock> {
     match state.unshipped() {
         _ if !listed => Decision::reject(Rejection::NotFound),
         None => Decision::reject(Rejection::UnshippedUnknown),
-        Some(0) if reserved == 0 && backordered == 0 => Decision::accept(vec![Event::Removed], Reply::Ack),
+        Some(0) if reserved == 0 && backordered == 0 && state.shelf.claims.is_empty() => {
+            Decision::accept(vec![Event::Removed], Reply::Ack)
+        }
         Some(unshipped) => Decision::reject(Rejection::InUse { reserved, backordered, unshipped }),
     }
 }

@@ -1,13 +1,16 @@
 //! Backorders are served as soon as units are free, in the same decision that freed them. Only a long
 //! queue takes more than one decision.
 
-use super::{Answer, Command, Event, Levels, Owner, RESERVATIONS_MAX, Reply, SERVE_BATCH_MAX, State, Stock, sku};
+use super::{
+    Answer, Command, Event, Levels, Owner, RESERVATIONS_MAX, Reply, SERVE_BATCH_MAX, State, Stock, Wanted, sku,
+};
 use quorate_entity::{Context, Decision, Effect};
 
 /// A decision that is being built: the levels and counts as they will be after it. The state itself, with
-/// thousands of reservations, is never copied.
-pub(super) struct StockDraft<'a> {
-    state: &'a State,
+/// thousands of reservations, is not copied.
+pub(crate) struct StockDraft<'a> {
+    /// The state before the decision.
+    pub state: &'a State,
     pub levels: Levels,
     /// Number of reserved or unshipped units that are not on the shelf.
     pub missing: u64,
@@ -55,18 +58,23 @@ impl<'a> StockDraft<'a> {
         }
     }
 
-    /// Holds free units for an owner that has none, and may release them again at once.
+    /// Holds further free units for an owner that may release them again at once.
     pub fn hold_tentatively(&mut self, owner: &Owner, quantity: u32) {
         self.levels.reserved += u64::from(quantity);
-        self.open += 1;
+        self.open += usize::from(!self.state.open.contains(owner));
         self.events.push(Event::ReservedTentatively { owner: owner.clone(), quantity });
     }
 
-    /// Puts an owner at the end of the queue, in place of the units that it holds. It may leave again at once.
-    pub fn queue_tentatively(&mut self, owner: &Owner, quantity: u32, done: u16) {
+    /// Puts an owner at the end of the queue, in place of the units that it holds.
+    pub fn queue(&mut self, owner: &Owner, Wanted { leg: done, quantity, .. }: Wanted, is_final: bool) {
         self.release(owner);
         self.levels.backordered += u64::from(quantity);
-        self.events.push(Event::BackorderedTentatively { owner: owner.clone(), quantity, done });
+        let owner = owner.clone();
+        self.events.push(if is_final {
+            Event::Backordered { owner, quantity, done }
+        } else {
+            Event::BackorderedTentatively { owner, quantity, done }
+        });
     }
 
     /// Replaces missing units by free ones, so that nobody else can buy those.

@@ -3,7 +3,7 @@
 //! Format 2 did not tell stocks about shipments. A stock that sold units in that format does not know the number until it
 //! gets a [`Survey`] of its orders.
 
-use super::{Event, Owner, Reply, State, Stock, serve::StockDraft};
+use super::{Claim, Event, Owner, Reply, State, Stock, serve::StockDraft};
 use quorate_entity::{Context, Decision};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
@@ -21,13 +21,16 @@ pub struct Shelf {
     recent: VecDeque<String>,
     /// The units that each owner holds or waits for tentatively, by its id. They are here because [`State`] can get no new field.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) tentative: BTreeMap<String, u32>,
+    pub(crate) tentative: BTreeMap<String, u32>,
     /// True if the SKU was ever removed, even if it was created again.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) was_removed: bool,
     /// Reserved or unshipped units that the last count has not found. Units that become free replace them first.
     #[serde(skip_serializing_if = "is_zero")]
     pub(super) missing: u64,
+    /// The line of claims, oldest first.
+    #[serde(skip_serializing_if = "VecDeque::is_empty")]
+    pub(crate) claims: VecDeque<Claim>,
 }
 
 /// The unshipped units of a SKU, added up from its orders.

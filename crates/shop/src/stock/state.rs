@@ -134,9 +134,11 @@ impl State {
             }
             Event::ReservedTentatively { owner, quantity } => {
                 self.levels.reserved += u64::from(*quantity);
-                self.open.insert(owner.clone(), *quantity);
+                self.open.insert(owner.clone(), self.open.get(owner).unwrap_or(0) + quantity);
                 self.shelf.tentative.insert(owner.id().to_owned(), *quantity);
             }
+            Event::Claimed(claim) => self.shelf.claims.push_back(claim.clone()),
+            Event::ClaimSettled { .. } => _ = self.shelf.claims.pop_front(),
             Event::Kept { owner } => _ = self.shelf.tentative.remove(owner.id()),
             Event::Reshelved { owner, quantity } => self.shelf.add(owner, i64::from(*quantity)),
             Event::Committed { owner } => {
@@ -200,6 +202,14 @@ impl State {
         } else {
             Admission::Wait
         }
+    }
+
+    /// True if a request for units that are not available could get another answer without the tentative units. It adds
+    /// those up, so a request that is held at once must not call it.
+    pub(super) fn is_contested(&self, quantity: u32, may_wait: bool) -> bool {
+        let tentative: i64 = self.shelf.tentative.values().copied().map(i64::from).sum();
+        let limit = if may_wait { self.levels.backorder_limit } else { 0 };
+        tentative > 0 && (self.levels.available() + tentative).saturating_add_unsigned(limit) >= i64::from(quantity)
     }
 
     /// Checks CONSERVATION for this SKU. The error says which part does not hold.

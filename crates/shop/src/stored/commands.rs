@@ -8,18 +8,16 @@ use crate::order::{
 impl From<Command> for Input {
     fn from(command: Command) -> Self {
         match command {
-            Command::Place(order) => {
-                Self::Request(Request::Place { order, extras: None, terms: None, queues_all: false })
-            }
+            Command::Place(order) => Self::Request(Request::Place { order, extras: None, terms: None }),
             Command::PlaceWith(order, extras) => {
-                Self::Request(Request::Place { order, extras: Some(extras), terms: None, queues_all: false })
+                Self::Request(Request::Place { order, extras: Some(extras), terms: None })
             }
-            Command::PlaceOnTerms(order, extras, terms) => {
-                Self::Request(Request::Place { order, extras: Some(extras), terms: Some(terms), queues_all: false })
+            Command::PlaceOnTerms(order, extras, terms) | Command::PlaceAllLines(order, extras, terms) => {
+                Self::Request(Request::Place { order, extras: Some(extras), terms: Some(terms) })
             }
-            Command::PlaceAllLines(order, extras, terms) => {
-                Self::Request(Request::Place { order, extras: Some(extras), terms: Some(terms), queues_all: true })
-            }
+            Command::AskStocks => Self::Notice(Notice::AskStocks),
+            Command::StocksTried(grants) => Self::Notice(Notice::StocksTried(grants)),
+            Command::RestockReturn { return_id } => Self::Notice(Notice::RestockReturn { return_id }),
             Command::LinesQueued { legs } => Self::Notice(Notice::LinesQueued { legs }),
             Command::Cancel { reason } => {
                 Command::CancelWith { items: Vec::new(), reason, restock: true, strict: false }.into()

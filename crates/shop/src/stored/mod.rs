@@ -1,4 +1,4 @@
-//! The stored forms of an order. Nodes of 0.1.5 read and send the same bytes.
+//! The stored forms of an order, and the old ways to reserve stock (`reserving`). Nodes of 0.1.5 read and send the same bytes.
 //!
 //! | stored | in memory | file |
 //! |---|---|---|
@@ -8,6 +8,7 @@
 
 mod annex;
 mod commands;
+pub(crate) mod reserving;
 mod state;
 #[cfg(test)]
 mod tests;

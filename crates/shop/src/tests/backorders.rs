@@ -179,11 +179,11 @@ fn what_a_waiting_order_holds_already_stays_its_own_without_a_deadline() {
     place(&mut world, "ord_1", &[("apple", 5), ("bread", 1), ("cheese", 1)]);
     let order = world.order("ord_1");
     let legs: Vec<_> = order.reservations.iter().map(|leg| leg.status).collect();
-    assert_eq!(legs, [ReservationStatus::Held, ReservationStatus::Backordered, ReservationStatus::Requested]);
+    assert_eq!(legs, [ReservationStatus::Held, ReservationStatus::Backordered, ReservationStatus::Held]);
     assert_eq!(order.stock, StockTrack::Waiting);
     let view = OrderView::of("ord_1", order, 3).expect("there");
     let shown = view.reservations.iter().map(|leg| (leg.sku.as_str(), leg.expires_at.clone())).collect::<Vec<_>>();
-    assert_eq!(shown, [("apple", None), ("bread", None)]);
+    assert_eq!(shown, [("apple", None), ("bread", None), ("cheese", None)]);
     world.advance(100 * RESERVATION_TTL_MS);
     world.settle(Mood::Approve);
     assert_eq!((world.levels("apple").reserved, statuses(&world)), (5, vec![Status::Backordered]));
@@ -203,9 +203,10 @@ fn a_cancelled_order_gives_back_what_it_held_while_it_waited() {
 }
 
 #[test]
-fn a_leg_that_cannot_be_had_after_all_rejects_the_order() {
-    let mut world = shop(5);
+fn a_leg_that_cannot_be_had_after_all_rejects_the_order_of_a_chain() {
+    let mut world = shop(5).without_asks();
     place(&mut world, "ord_1", &[("apple", 1), ("bread", 1), ("durian", 1)]);
+    world.kit.store_asks(true);
     assert_eq!(statuses(&world), [Status::Backordered]);
     adjust(&mut world, "bread", 1).expect("adjusted");
     world.run_to_the_end();
@@ -215,15 +216,22 @@ fn a_leg_that_cannot_be_had_after_all_rejects_the_order() {
 /// Effects arrive in any order.
 #[test]
 fn the_news_of_being_served_may_overtake_the_news_of_waiting() {
-    let mut world = shop(5);
-    let order = NewOrder { backorder: true, ..new_order(&[("bread", 1), ("cheese", 1)]) };
+    served_overtakes_waiting(shop(5), &[("bread", 1)]);
+    served_overtakes_waiting(shop(5).without_asks(), &[("bread", 1), ("cheese", 1)]);
+}
+
+fn served_overtakes_waiting(mut world: World, lines: &[(&str, i64)]) {
+    let order = NewOrder { backorder: true, ..new_order(lines) };
     world.ask::<Order>("ord_1", &order::Command::Place(Box::new(order))).expect("placed");
     world.deliver(0, Mood::Approve);
     adjust(&mut world, "bread", 1).expect("adjusted");
     let told: Vec<_> = world.kit.messages().iter().filter_map(Message::command::<Order>).collect();
     assert!(matches!(
         told[..],
-        [order::Command::Stock(Answer::Backordered { .. }), order::Command::Stock(Answer::Served { .. })]
+        [
+            order::Command::Stock(Answer::Backordered { .. }) | order::Command::StocksTried(_),
+            order::Command::Stock(Answer::Served { .. })
+        ]
     ));
     world.kit.messages_mut().reverse();
     world.run_to_the_end();

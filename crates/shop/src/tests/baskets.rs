@@ -1,4 +1,4 @@
-//! Orders that ask their stocks in batches: their cost, their competition, and carts.
+//! Orders with several lines: their cost, their competition, and carts. Some tests also run without asks.
 
 use super::{
     gateway::Mood,
@@ -9,10 +9,14 @@ use crate::{
     Order, Reservation, Stock,
     order::{Command, LINES_MAX, Status, model::Terms},
     reservation::{self, NewReservation},
-    stock::{self, Leg, batch::Batch, steps::TENTATIVE_MAX},
+    stock::{self, Leg, claims::TENTATIVE_MAX},
+    stored::reserving::{
+        batch::{self, Batch},
+        without_asks::in_batch,
+    },
 };
 use proptest::{collection::vec, prelude::*, sample::Index, test_runner::RngSeed};
-use quorate_entity::{Context, Decision, Effect, Entity};
+use quorate_entity::{Context, Decision, Effect, Entity, wire};
 use serde_json::{Value, json};
 
 const SKUS: [&str; 5] = ["a", "b", "c", "d", "e"];
@@ -53,28 +57,66 @@ fn hops(world: &mut World) -> usize {
 
 #[test]
 fn hops_and_events_of_an_order_do_not_grow_with_its_lines() {
-    let costs = [4, 120].map(|lines| {
+    let costs = [2, 4, 120].map(|lines| {
         let skus: Vec<_> = (0..lines).map(|at| format!("sku-{at}")).collect();
         let skus: Vec<_> = skus.iter().map(String::as_str).collect();
         let mut world = stocked(skus.clone(), 2);
         let halves: Vec<_> = skus.iter().map(|sku| json!({"sku": sku, "quantity": 1})).collect();
-        let requests = [
-            batched(basket(&skus, 2, json!({}))),
-            command("cancel", json!({"items": halves})),
-            command("cancel", json!({})),
-        ];
+        let requests =
+            [basket(&skus, 2, json!({})), command("cancel", json!({"items": halves})), command("cancel", json!({}))];
         let hops = requests.map(|request| {
             world.ask::<Order>("ord_1", &request).expect("accepted");
             hops(&mut world)
         });
         assert_eq!((world.order("ord_1").status, world.verdict()), (Status::Cancelled, Ok(())));
-        assert!(
-            world.kit.states::<Batch>().values().all(|batch| **batch == Default::default()),
-            "a batch deletes itself"
-        );
         (hops, world.kit.events::<Order>("ord_1").len())
     });
     assert_eq!(costs[0], costs[1]);
+    // A large order asks for its units and for its restock in decisions of their own.
+    let ([placed, restocked, cancelled], events) = costs[0];
+    assert_eq!(costs[2], ([placed + 1, restocked + 1, cancelled], events));
+}
+
+#[test]
+fn large_order_without_asks_uses_batches_that_delete_themselves() {
+    let skus: Vec<_> = (0..120).map(|at| format!("sku-{at}")).collect();
+    let skus: Vec<_> = skus.iter().map(String::as_str).collect();
+    let mut world = stocked(skus.clone(), 2).without_asks();
+    let halves: Vec<_> = skus.iter().map(|sku| json!({"sku": sku, "quantity": 1})).collect();
+    for request in
+        [basket(&skus, 2, json!({})), command("cancel", json!({"items": halves})), command("cancel", json!({}))]
+    {
+        world.ask::<Order>("ord_1", &request).expect("accepted");
+        assert!(hops(&mut world) < 12);
+    }
+    assert_eq!((world.order("ord_1").status, world.verdict()), (Status::Cancelled, Ok(())));
+    assert!(world.kit.states::<Batch>().values().all(|batch| **batch == Default::default()));
+}
+
+#[test]
+fn each_decision_of_the_largest_order_fits_into_a_log_entry() {
+    let line =
+        |at| json!({"sku": format!("{at:0>59}"), "name": "x".repeat(67), "quantity": 1_000, "unit_price": 1_000});
+    let items: Value = (0..LINES_MAX).map(line).collect();
+    let id = format!("ord_{}", "0".repeat(26));
+    let context = Context { id: &id, version: 0, now_ms: 0, random: 0 };
+    let mut state = crate::order::OrderState::default();
+    for request in [
+        placement(&form(&[], json!([])), json!({"items": items})).expect("valid"),
+        Command::AskStocks,
+        Command::StocksTried(vec![stock::Grant::Held; LINES_MAX]),
+        Command::PaymentCaptured,
+        command("cancel", json!({})),
+    ] {
+        let Decision::Accept { events, effects, reply } = Order::decide(&state, request, &context) else {
+            panic!("rejected")
+        };
+        // The log has each ask as a tell, with the name of its type.
+        let bytes = wire::encode("decision", &(&events, effects, reply)).expect("encodes").len() + 8 * LINES_MAX;
+        assert!(bytes < 600 << 10, "{bytes} bytes");
+        events.iter().for_each(|event| Order::evolve(&mut state, event));
+    }
+    assert_eq!(state.stock, crate::order::StockTrack::Undoing);
 }
 
 #[test]
@@ -84,7 +126,7 @@ fn cancellation_that_overtakes_a_correction_leaves_the_right_stock() {
     let write_off = vec![command("cancel", json!({"items": unit, "restock": false}))];
     for (correction, on_hand) in [(undone_shipment, 2), (write_off, 1)] {
         for order in [basket(&SKUS, 2, json!({})), batched(basket(&SKUS, 2, json!({})))] {
-            let mut world = stocked(SKUS, 2);
+            let mut world = stocked(SKUS, 2).without_asks();
             world.ask::<Order>("ord_1", &order).expect("placed");
             while world.order("ord_1").status != Status::Confirmed {
                 world.deliver(0, Mood::Approve);
@@ -120,8 +162,12 @@ fn order_beyond_the_limits_of_lines_and_bytes_is_refused() {
 
 #[test]
 fn slow_payment_delays_the_refusal_of_another_order_only_briefly() {
-    let mut world = stocked(SKUS, 1);
-    for (id, order) in [("ord_1", batched(basket(&SKUS, 1, json!({})))), ("ord_2", basket(&["c"], 1, json!({})))] {
+    slow_payment_in(stocked(SKUS, 1), basket(&SKUS, 1, json!({})));
+    slow_payment_in(stocked(SKUS, 1).without_asks(), in_batch(basket(&SKUS, 1, json!({}))));
+}
+
+fn slow_payment_in(mut world: World, slow: Command) {
+    for (id, order) in [("ord_1", slow), ("ord_2", basket(&["c"], 1, json!({})))] {
         world.ask::<Order>(id, &order).expect("placed");
         world.settle(Mood::Away);
     }
@@ -134,8 +180,8 @@ fn slow_payment_delays_the_refusal_of_another_order_only_briefly() {
 }
 
 #[test]
-fn try_misses_at_the_limit_of_tentative_owners() {
-    let mut world = stocked(["a"], 1_000);
+fn try_of_a_batch_misses_at_the_limit_of_tentative_owners() {
+    let mut world = stocked(["a"], 1_000).without_asks();
     world.ask::<Order>("ord_1", &batched(basket(&["a"], 1, json!({})))).expect("placed");
     world.deliver(0, Mood::Approve);
     let request = world.kit.messages()[0].command::<Stock>().expect("a try");
@@ -146,7 +192,7 @@ fn try_misses_at_the_limit_of_tentative_owners() {
     }
     let context = Context { id: "a", version: state.version, now_ms: 0, random: 0 };
     let Decision::Accept { events, effects, .. } = Stock::decide(&state, request, &context) else { panic!("refused") };
-    let missed = Effect::tell::<Batch>("ord_1:reserve-0", &stock::batch::Command::Answered { missed: Some(0) });
+    let missed = Effect::tell::<Batch>("ord_1:reserve-0", &batch::Command::Answered { missed: Some(0) });
     assert_eq!((events, effects), (vec![], vec![missed]));
 }
 
@@ -164,13 +210,39 @@ fn order_takes_what_it_needs_of_its_cart_and_reserves_the_rest() {
 }
 
 #[test]
-fn waiting_order_holds_no_more_of_a_later_sku_than_its_cart_had() {
+fn waiting_order_holds_all_of_a_later_sku_of_which_its_cart_had_some() {
     let mut world = with_cart(&[("e", 1)]);
     let order = form(&[("a", 4, 100), ("e", 3, 100)], json!([]));
     let order = placement(&order, json!({"reservation": "res_1", "backorder": true})).expect("valid");
     world.ask::<Order>("ord_1", &order).expect("placed");
     world.settle(Mood::Approve);
-    assert_eq!((world.order("ord_1").status, world.levels("e").available()), (Status::Backordered, 2));
+    assert_eq!((world.order("ord_1").status, world.levels("e").available()), (Status::Backordered, 0));
+}
+
+#[test]
+fn backorder_of_format_5_asks_for_all_lines_when_it_is_served() {
+    for has_asks in [false, true] {
+        let mut world = with_cart(&[("e", 1)]).without_asks();
+        let lines = form(&[("a", 1, 100), ("b", 4, 100), ("c", 4, 100), ("e", 3, 100)], json!([]));
+        let order = placement(&lines, json!({"reservation": "res_1", "backorder": true})).expect("valid");
+        world.ask::<Order>("ord_1", &order).expect("placed");
+        world.deliver(0, Mood::Approve);
+        let begin = world.kit.messages_mut().remove(0);
+        let Some(batch::Command::Begin(batch::Work::ReserveAll(basket))) = begin.command::<Batch>() else {
+            panic!("no batch")
+        };
+        world.ask::<Batch>(&begin.receiver().id, &batch::Command::Begin(batch::Work::Reserve(basket))).expect("begun");
+        world.run_to_the_end();
+        assert_eq!(available(&world), [2, -1, 3, 3, 2]);
+
+        world.kit.store_asks(has_asks);
+        for (sku, status) in [("b", Status::Backordered), ("c", Status::Confirmed)] {
+            world.supply(sku, &stock::Command::Adjust { delta: 1, reason: "delivery".into() }).expect("added");
+            world.run_to_the_end();
+            assert_eq!((world.order("ord_1").status, world.levels("e").available()), (status, 0));
+        }
+        assert_eq!(world.verdict(), Ok(()));
+    }
 }
 
 #[test]
@@ -206,15 +278,17 @@ fn order_that_fails_releases_all_units_of_its_cart() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, rng_seed: RngSeed::Fixed(78), failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// An order without a batch is one that an earlier release has begun.
+    /// The first `old` orders begin without asks, in a batch or in a chain.
     #[test]
     fn one_of_the_orders_that_compete_gets_the_last_units(
         orders in vec((prop::sample::subsequence(&SKUS[..], 3..=5), prop::bool::weighted(0.8), any::<bool>()), 2..4),
+        old in 0..4usize,
         steps in vec((any::<Index>(), prop::bool::weighted(0.1)), 120),
     ) {
         let mut world = stocked(SKUS, 1);
         for (at, (skus, is_batched, backorder)) in orders.iter().enumerate() {
             let order = basket(skus, 1, json!({"backorder": backorder}));
+            world.kit.store_asks(at >= old);
             world.ask::<Order>(&format!("ord_{at}"), &if *is_batched { batched(order) } else { order }).expect("placed");
         }
         for (at, waits) in steps {

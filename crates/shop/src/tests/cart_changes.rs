@@ -7,9 +7,9 @@ use super::{
 };
 use crate::{
     Order, Reservation, Stock,
-    order::{self, Refusal, api::batching::in_way},
+    order::{self, Refusal},
     reservation::{Command, Fact, NewReservation, Rejection, Status},
-    stock::{Leg, Owner, batch::Way},
+    stock::{Leg, Owner},
 };
 use proptest::{collection::vec, prelude::*, sample::Index, test_runner::RngSeed};
 use serde_json::json;
@@ -128,7 +128,7 @@ proptest! {
             _ => {
                 let order = form(&[("a", 3, 100), ("c", 1, 100)], json!([]));
                 let place = placement(&order, json!({"reservation": CART})).expect("valid");
-                world.ask::<Order>("ord_1", &in_way(place, Way::AllLegs)).expect("placed");
+                world.ask::<Order>("ord_1", &place).expect("placed");
             }
         }
         deliver(&mut world, &after);

@@ -56,6 +56,17 @@ fn stock_command() -> impl Strategy<Value = stock::Command> {
         let leg = |leg: Leg| UndoLeg { sku: leg.sku, quantity: leg.quantity, is_committed };
         stock::Command::Undo(Undo { owner: route.owner, legs: route.legs.into_iter().map(leg).collect() })
     });
+    let step = (route.clone(), 1..8u32, any::<bool>(), 0..5).prop_map(|(route, quantity, may_wait, kind)| {
+        let wanted = stock::Wanted { leg: 0, quantity, may_wait };
+        let step = match kind {
+            0 => stock::Step::Try(wanted),
+            1 => stock::Step::TryAlone(wanted),
+            2 => stock::Step::Claim(wanted),
+            3 => stock::Step::Release,
+            _ => return stock::Command::Keep(route.owner),
+        };
+        stock::Command::Step { owner: route.owner, step }
+    });
     let delta = prop_oneof![4 => -20..20i64, 1 => any::<i64>()];
     let on_hand = prop_oneof![4 => 0..40u64, 1 => any::<u64>()];
     prop_oneof![
@@ -65,6 +76,7 @@ fn stock_command() -> impl Strategy<Value = stock::Command> {
         6 => (route.clone(), any::<bool>()).prop_map(|(route, may_wait)| stock::Command::Reserve { route, may_wait }),
         3 => route.prop_map(|route| stock::Command::Commit(route.owner)),
         3 => undo,
+        6 => step,
         1 => Just(stock::Command::Serve),
     ]
 }
@@ -189,12 +201,13 @@ proptest! {
 
     #[test]
     fn those_who_wait_are_served_in_the_order_in_which_they_came(commands in repeated(stock_command())) {
-        let kept = tell_all::<Stock>("apple", commands);
+        // A stock tells itself `Serve` after a `Keep`, and nobody delivers messages here.
+        let kept = tell_all::<Stock>("apple", [commands, vec![(stock::Command::Serve, 0)]].concat());
         let mut state = stock::State::default();
         let mut queue: Vec<Owner> = Vec::new();
         for event in &kept.facts {
             match event {
-                Event::Backordered { owner, .. } => queue.push(owner.clone()),
+                Event::Backordered { owner, .. } | Event::BackorderedTentatively { owner, .. } => queue.push(owner.clone()),
                 Event::Withdrawn { owner } => queue.retain(|waiting| waiting != owner),
                 Event::Served { owners } => {
                     prop_assert_eq!(&queue[..owners.len()], &owners[..]);
@@ -203,13 +216,13 @@ proptest! {
                 _ => {}
             }
             Stock::evolve(&mut state, event);
-            if let Event::Backordered { .. } = event {
+            if let Event::Backordered { .. } | Event::BackorderedTentatively { .. } = event {
                 let owed = -state.levels.available();
                 prop_assert!(0 < owed && owed <= state.levels.backorder_limit as i64, "{:?}", state.levels);
             }
         }
-        // The first owner in the queue waits only because there is not enough stock.
-        let first = kept.state.waiting.iter().next();
+        // The first owner in the queue waits only because there is not enough stock, or because its place is tentative.
+        let first = kept.state.waiting.iter().next().filter(|first| !kept.state.shelf.tentative.contains_key(first.owner.id()));
         prop_assert!(first.is_none_or(|first| u64::from(first.quantity) > kept.state.levels.free()));
     }
 

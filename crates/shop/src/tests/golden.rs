@@ -11,6 +11,7 @@ use crate::{
     payment,
     reservation::{self, Reservation},
     stock::{self, Leg, Owner},
+    stored::reserving::batch,
     timeline::Timeline,
 };
 use quorate_entity::{
@@ -258,6 +259,12 @@ fn stock_events() -> Vec<stock::Event> {
         Removed,
         Released { owner: Owner::addition("res_1") },
         Missing { missing: 2, replaced: 1 },
+        Claimed(stock::Claim {
+            owner: order(),
+            wanted: stock::Wanted { leg: 1, quantity: 2, may_wait: true },
+            is_final: false,
+        }),
+        ClaimSettled { owner: order() },
     ]
 }
 
@@ -284,13 +291,13 @@ fn reservation_events() -> Vec<reservation::Event> {
         ChangeRefused { sku: "mug".into(), refusal: order::Refusal::InsufficientStock { available: 1 } },
         ChangeAbandoned,
         ChangeEnded,
-        HandOverDelayed(reservation::HandOver { route, may_wait: false, queues_all: true }),
+        HandOverDelayed(route),
     ];
     facts.into_iter().map(|fact| reservation::Event { at_ms: AT_MS, fact }).collect()
 }
 
-fn batch_events() -> Vec<stock::batch::Event> {
-    use stock::batch::{Basket, Cart, Event, Phase::*, Work};
+fn batch_events() -> Vec<batch::Event> {
+    use batch::{Basket, Cart, Event, Phase::*, Work};
     let owner = || Owner::order("ord_1");
     let legs = || vec![Leg { sku: "mug".into(), quantity: 2 }];
     let route = stock::Route { owner: owner(), done: 1, legs: legs() };
@@ -309,8 +316,6 @@ fn batch_events() -> Vec<stock::batch::Event> {
     events.push(Event::Answered { missed: Some(2) });
     events.push(Event::Began(Arc::new(Work::UndoCleared(undo))));
     events.extend([Event::Began(Arc::new(Work::ReserveAll(basket))), Event::Queued(2)]);
-    let resize = stock::Route { owner: Owner::reservation("res_1"), done: 0, legs: legs() };
-    events.push(Event::Began(Arc::new(Work::Resize(resize))));
     events
 }
 
@@ -340,7 +345,7 @@ fn reservation_events_of_version_1_stay_readable() {
 
 #[test]
 fn batch_events_of_version_1_stay_readable() {
-    check::<stock::batch::Batch>(1, include_str!("fixtures/batch.v1.hex"), &batch_events());
+    check::<batch::Batch>(1, include_str!("fixtures/batch.v1.hex"), &batch_events());
 }
 
 #[test]

@@ -4,6 +4,7 @@
 mod backorders;
 mod baskets;
 mod cart_changes;
+mod claims;
 mod disputes;
 mod entities;
 mod gateway;

@@ -7,21 +7,20 @@ use super::{
 };
 use crate::{
     Order, Reservation,
-    order::{ReservationStatus, Status, api::batching::in_way},
+    order::{ReservationStatus, Status},
     reservation::{self, NewReservation},
-    stock::{self, Leg, batch::Way},
+    stock::{self, Leg},
 };
 use proptest::{collection::vec, prelude::*, sample::Index, test_runner::RngSeed};
 use serde_json::{Value, json};
 
 const SKUS: [&str; 5] = ["a", "b", "c", "d", "e"];
 
-/// Places an order for one unit of each SKU, as the route does.
+/// Places an order for one unit of each SKU.
 fn place(world: &mut World, id: &str, skus: &[&str], members: Value) {
     let lines: Vec<_> = skus.iter().map(|sku| (*sku, 1, 100)).collect();
     let order = placement(&form(&lines, json!([])), members).expect("valid");
-    let way = if skus.len() > 1 { Way::AllLegs } else { Way::Chain };
-    world.ask::<Order>(id, &in_way(order, way)).expect("placed");
+    world.ask::<Order>(id, &order).expect("placed");
 }
 
 fn deliver_unit(world: &mut World, sku: &str) {
@@ -103,7 +102,7 @@ fn messages_of_a_backorder_grow_with_its_lines_and_no_faster() {
         assert_eq!(world.order("ord_1").status, Status::Backordered);
         messages / lines
     });
-    assert_eq!(per_line, [3, 3]);
+    assert_eq!(per_line, [2, 2]);
 }
 
 fn steps() -> impl Strategy<Value = Vec<(Index, bool)>> {

@@ -8,6 +8,7 @@ use crate::{
     order::{self, NewOrder, Order, Status, model::Terms},
     reservation::{self, NewReservation, Reservation},
     stock::{self, Leg, Setting, Supply, Units},
+    stored::reserving::without_asks::in_batch,
 };
 use proptest::prelude::*;
 use quorate_entity::Published as _;
@@ -41,6 +42,11 @@ impl Dice {
 
 /// A world after `steps` random actions. Some work is still in progress.
 fn busy_world(seed: u64, steps: usize) -> World {
+    upgraded_world(seed, steps, 0)
+}
+
+/// Like [`busy_world`]. The first `old_steps` actions happen while a member cannot store asks.
+fn upgraded_world(seed: u64, steps: usize, old_steps: usize) -> World {
     let mut world = World::new();
     let mut dice = Dice(seed);
     // In some worlds, the gateway fails often.
@@ -49,8 +55,11 @@ fn busy_world(seed: u64, steps: usize) -> World {
         let setting = Setting { units: Some(Units::OnHand(dice.roll(30))), backorder_limit: None, create: true };
         world.supply(sku, &stock::Command::Supply(Supply::Set(setting))).expect("nothing is reserved yet");
     }
-    for _ in 0..steps {
+    for step in 0..steps {
+        let has_asks = step >= old_steps;
+        world.kit.store_asks(has_asks);
         match dice.roll(60) {
+            17..=19 if !has_asks => order_cart(&mut world, &mut dice),
             0..=3 => place(&mut world, &mut dice, None),
             4 => reserve(&mut world, &mut dice),
             5 => cancel(&mut world, &mut dice),
@@ -86,6 +95,8 @@ fn place(world: &mut World, dice: &mut Dice, reservation: Option<String>) {
     let command = if reservation.is_some() {
         let terms = Terms { is_batched: true, reservation, ..Terms::default() };
         order::Command::PlaceAllLines(order, Box::default(), Box::new(terms))
+    } else if dice.roll(2) == 0 {
+        in_batch(order::Command::Place(order))
     } else {
         order::Command::Place(order)
     };
@@ -107,7 +118,14 @@ fn recent_cart(world: &World, dice: &mut Dice) -> Option<String> {
 fn reserve(world: &mut World, dice: &mut Dice) {
     let id = format!("res_{}", world.kit.states::<Reservation>().len());
     let wanted = NewReservation { items: cart_items(dice), ttl_ms: 1000 + dice.roll(order_ttl()) };
-    world.ask::<Reservation>(&id, &reservation::Command::Hold(wanted)).expect("a new id");
+    let hold = if dice.roll(2) == 0 { reservation::Command::Hold } else { reservation::Command::HoldAll };
+    world.ask::<Reservation>(&id, &hold(wanted)).expect("a new id");
+}
+
+fn order_cart(world: &mut World, dice: &mut Dice) {
+    if let Some(id) = recent_cart(world, dice) {
+        place(world, dice, Some(id));
+    }
 }
 
 fn change_cart(world: &mut World, dice: &mut Dice) {
@@ -247,21 +265,27 @@ fn finish(world: &mut World, seed: u64) {
     }
 }
 
-fn ends_well(seed: u64, steps: usize) -> Result<(), TestCaseError> {
-    let mut world = busy_world(seed, steps);
+fn ends_well(seed: u64, steps: usize, old_steps: usize) -> Result<(), TestCaseError> {
+    let mut world = upgraded_world(seed, steps, old_steps);
     finish(&mut world, seed);
-    prop_assert_eq!(world.verdict(), Ok(()), "busy_world({}, {})", seed, steps);
-    prop_assert_eq!(sagas::under_way(&world), [], "busy_world({}, {})", seed, steps);
+    prop_assert_eq!(world.verdict(), Ok(()), "upgraded_world({}, {}, {})", seed, steps, old_steps);
+    prop_assert_eq!(sagas::under_way(&world), [], "upgraded_world({}, {}, {})", seed, steps, old_steps);
     Ok(())
 }
 
-// Two tests can run at the same time. These take equally long.
+// Several tests can run at the same time. These take about equally long.
 proptest! {
     #![proptest_config(ProptestConfig { cases: 100, ..ProptestConfig::default() })]
 
     #[test]
     fn every_short_world_ends_well(seed: u64, steps in 1..600usize) {
-        ends_well(seed, steps)?;
+        ends_well(seed, steps, 0)?;
+    }
+
+    /// About a third of these worlds never get asks.
+    #[test]
+    fn every_world_with_an_upgrade_ends_well(seed: u64, steps in 200..500usize, old_steps in 1..500usize) {
+        ends_well(seed, steps, old_steps)?;
     }
 }
 
@@ -270,7 +294,7 @@ proptest! {
 
     #[test]
     fn every_long_world_ends_well(seed: u64, steps in 600..800usize) {
-        ends_well(seed, steps)?;
+        ends_well(seed, steps, 0)?;
     }
 }
 

@@ -431,12 +431,13 @@ fn views_have_the_fields_of_the_contract() {
     assert_eq!(payment_id("ord_1"), payment.id);
 }
 
-/// The chain follows the sorted SKUs, so two orders never wait for each other.
+/// All orders number their legs in the order of the SKUs, so their claims never wait in a circle.
 #[test]
-fn reserving_starts_at_the_first_sku_by_name() {
+fn order_asks_all_its_stocks_at_once_in_the_order_of_their_names() {
     let world = placed(&[("bread", 1), ("apple", 1)]);
-    let [message] = world.kit.messages() else { panic!("one effect") };
-    assert_eq!((&*message.receiver().entity_type, &*message.receiver().id), (Stock::TYPE, "apple"));
-    let Some(stock::Command::Reserve { route, .. }) = message.command::<Stock>() else { panic!("a reserve") };
-    assert_eq!(route.legs.len(), 2);
+    let tries = world.kit.messages().iter().map(|message| match message.command::<Stock>() {
+        Some(stock::Command::Step { step: stock::Step::Try(wanted), .. }) => (&*message.receiver().id, wanted.leg),
+        other => panic!("not a try: {other:?}"),
+    });
+    assert_eq!(tries.collect::<Vec<_>>(), [("apple", 0), ("bread", 1)]);
 }

@@ -1,5 +1,5 @@
 //! The shop in a world of the test kit, with a card gateway. The tests choose the order of messages themselves, and
-//! also let tells overtake each other. Every event is checked against the transition tables and CONSERVATION.
+//! also let tells overtake each other, except for an owner's steps at one stock. Every event is checked against the transition tables and CONSERVATION.
 
 use super::gateway::{Balance, Gateway, Mood};
 use crate::{
@@ -8,6 +8,7 @@ use crate::{
     payment::{self, Payment},
     reservation::{self, Reservation},
     stock::{self, Stock},
+    stored::reserving::batch::Batch,
 };
 use quorate_entity::Entity;
 use quorate_testing::{self as kit, Message};
@@ -32,12 +33,18 @@ impl World {
     pub fn new() -> Self {
         let kit = kit::World::new(0)
             .skew_clocks(Duration::from_millis(400))
-            .entity::<stock::batch::Batch>()
+            .entity::<Batch>()
             .check_events::<Order>(check_order)
             .check_events::<Stock>(check_stock)
             .check_events::<Reservation>(check_reservation)
             .check_events::<Payment>(check_payment);
         Self { kit, gateway: Gateway::default(), supplied: BTreeMap::new(), removed: BTreeSet::new() }
+    }
+
+    /// Makes it a cluster with a member of 0.1.5, where orders and reservations use chains and batches.
+    pub fn without_asks(mut self) -> Self {
+        self.kit.store_asks(false);
+        self
     }
 
     /// Sends a command, which the runtime must not refuse.
@@ -46,9 +53,15 @@ impl World {
         answer.map_err(|error| error.rejection().cloned().unwrap_or_else(|| panic!("{id}: {error:?}")))
     }
 
-    /// Delivers one message. `mood` is the gateway's behaviour if the message is a task.
+    /// Delivers one message, or the step that it must not overtake. `mood` is the gateway's behaviour if the message is a task.
     pub fn deliver(&mut self, at: usize, mood: Mood) {
-        let message = self.kit.messages_mut().swap_remove(at);
+        let messages = self.kit.messages();
+        let is_earlier_step = |earlier: &Message| {
+            (earlier.sender(), earlier.receiver()) == (messages[at].sender(), messages[at].receiver())
+                && matches!(earlier.command::<Stock>(), Some(stock::Command::Step { .. }))
+        };
+        let at = messages[..at].iter().position(is_earlier_step).unwrap_or(at);
+        let message = self.kit.messages_mut().remove(at);
         let Some(task) = message.task() else {
             self.kit.deliver(message);
             let rejections = self.kit.rejections();
@@ -66,7 +79,8 @@ impl World {
     pub fn repeat(&mut self, at: usize) {
         let message = self.kit.messages()[at].clone();
         let is_restock = matches!(message.command::<Stock>(), Some(stock::Command::Restock(_)));
-        if is_restock || message.command::<Order>().is_some() || message.command::<Payment>().is_some() {
+        let is_news = message.command::<Order>().is_some_and(|command| command != order::Command::AskStocks);
+        if is_restock || is_news || message.command::<Payment>().is_some() {
             self.kit.messages_mut().push(message);
         }
     }
@@ -170,6 +184,8 @@ impl World {
             let supplied = self.supplied.get(sku).copied().unwrap_or(0);
             ensure(state.open.is_empty() && levels.reserved == 0, || format!("{sku} stays reserved"))?;
             ensure(state.waiting.is_empty(), || format!("someone waits for {sku} for ever"))?;
+            let is_settled = state.shelf.claims.is_empty() && state.shelf.tentative.is_empty();
+            ensure(is_settled, || format!("{sku} stays contested: {:?}", state.shelf))?;
             // A removal sets these two counters back.
             if !self.removed.contains(sku) {
                 ensure(levels.committed == taken, || format!("{sku}: {levels:?}, orders took {taken}"))?;

@@ -1,6 +1,5 @@
 //! `/v1/orders`. The route of an action and its body are in one file.
 
-pub(crate) mod batching;
 pub(crate) mod cancel;
 pub(crate) mod events;
 pub(super) mod fulfill;

@@ -19,7 +19,7 @@ use crate::{
     },
     payment::{Payer, is_confirmation_token, payment_source},
     reservation,
-    stock::batch::CHAIN_LEGS_MAX,
+    stored::reserving::without_asks,
 };
 use axum::{http::StatusCode, response::Response};
 use quorate_http::{
@@ -38,7 +38,8 @@ use utoipa::ToSchema;
 const LINE_BYTES_MAX: usize = 272 << 10;
 /// The stored size of an adjustment without its texts, at most.
 const ADJUSTMENT_BYTES: usize = 32;
-/// An order with at most so many adjustments, and with the lines of a chain, always fits into a log entry.
+/// An order with at most so many lines and adjustments always fits into a log entry.
+const SMALL_LINES_MAX: usize = 100;
 const SMALL_ADJUSTMENTS_MAX: usize = 220;
 const NAME_CHARS_MAX: usize = 255;
 const LABEL_CHARS_MAX: usize = 100;
@@ -79,14 +80,17 @@ async fn place(order: Form<Box<OrderBody>>) -> Result<Response, Problem> {
 fn new_order(order: Form<Box<OrderBody>>) -> Result<(String, Change<Command>), Problem> {
     // The key determines the order's id, so a retry reaches the same order through any node.
     let id = identity::derived_id("ord_", ROUTE, order.conditions().required_key()?);
-    Ok((id, order.check(|body| body.validate())?))
+    let change = order.check(|body| body.validate())?;
+    let cluster = change.api.cluster.clone();
+    Ok((id, change.map(|command| without_asks::place_command(&cluster, command))))
 }
 
 fn names_card(command: &Command) -> bool {
     match command {
-        Command::Place(order) | Command::PlaceWith(order, _) | Command::PlaceOnTerms(order, ..) => {
-            !order.payment_method.is_empty()
-        }
+        Command::Place(order)
+        | Command::PlaceWith(order, _)
+        | Command::PlaceOnTerms(order, ..)
+        | Command::PlaceAllLines(order, ..) => !order.payment_method.is_empty(),
         _ => false,
     }
 }
@@ -277,7 +281,7 @@ impl OrderBody {
             reservation_ttl_ms: RESERVATION_TTL_MS,
         };
         let extras = Extras { names, targets, payer };
-        if order.items.len() > CHAIN_LEGS_MAX || order.adjustments.len() > SMALL_ADJUSTMENTS_MAX {
+        if order.items.len() > SMALL_LINES_MAX || order.adjustments.len() > SMALL_ADJUSTMENTS_MAX {
             check_size(&mut checks, &order, &extras);
         }
         checks.finish((order, extras))

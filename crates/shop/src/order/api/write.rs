@@ -1,6 +1,6 @@
 //! Sends a command to an order, and turns its reply or its rejection into a response.
 
-use super::{batching, view::OrderView};
+use super::view::OrderView;
 use crate::{
     FieldError, Money,
     dry_run::{self, DryRun},
@@ -12,10 +12,7 @@ use crate::{
     problem::invalid,
 };
 use axum::{http::StatusCode, response::Response};
-use futures::{
-    TryFutureExt as _,
-    future::{Either, ready},
-};
+use futures::TryFutureExt as _;
 use quorate_http::{
     change::Change,
     extract::entity_id,
@@ -82,10 +79,7 @@ pub(super) fn write(
         Reply::Order(state) => Some((status, *state)),
         Reply::Ack => None,
     };
-    let written = match change.try_map(|command| batching::choose(&cluster, command)) {
-        Ok(change) => Either::Left(resource::write::<Order>(id, change, shown, rejected)),
-        Err(problem) => Either::Right(ready(Err(problem))),
-    };
+    let written = resource::write::<Order>(id, change, shown, rejected);
     written.and_then(move |response| async move { Ok(erasure::redact_replay::<Order>(&cluster, id, response).await) })
 }
 

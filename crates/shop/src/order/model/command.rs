@@ -6,7 +6,7 @@
 use super::{Address, Extras, NewOrder, OrderState, Resolution, Terms};
 use crate::{
     Money,
-    stock::{Answer, Leg},
+    stock::{Answer, Grant, Leg},
     timeline::Timeline,
 };
 use serde::{Deserialize, Serialize};
@@ -219,7 +219,7 @@ pub enum Command {
         /// Replaces the computed refund. It may be 0.
         refund: Money,
     },
-    /// Like `PlaceOnTerms`, for an order that holds or queues every line.
+    /// Like `PlaceOnTerms`. An owner of 0.1.5 holds or queues every line only for this command.
     PlaceAllLines(Box<NewOrder>, Box<Extras>, Box<Terms>),
     /// From stock: these SKUs wait for new stock, and all others are held.
     LinesQueued {
@@ -229,6 +229,15 @@ pub enum Command {
     /// Like `Resolve` with `Acknowledge`, and the order records an acknowledged refund. It needs the feature
     /// `AcknowledgedRefunds`.
     Acknowledge,
+    /// From a stock, a reservation or the order itself: try all legs, if the order is still reserving.
+    AskStocks,
+    /// The replies to those tries, in the order of the legs.
+    StocksTried(Vec<Grant>),
+    /// From a large order itself: put the units of a return or a cancellation back into stock.
+    RestockReturn {
+        /// The id of the return or cancellation.
+        return_id: String,
+    },
 }
 
 /// The choices of a return.

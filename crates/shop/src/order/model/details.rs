@@ -103,7 +103,7 @@ pub enum Target {
 /// The choices of a new order that `NewOrder` and `Extras` have no place for.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Terms {
-    /// The order asks its stocks in batches.
+    /// The order has a cart, or was placed while a member could not store asks. It then uses batches in place of asks.
     pub(crate) is_batched: bool,
     /// The customer pays outside the gateway.
     pub(crate) is_external: bool,

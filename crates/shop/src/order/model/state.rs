@@ -5,7 +5,7 @@ use super::{
     Rejection, Reservation, Return, ReturnKind, Shipping, Status, StockTrack, Target, amounts, attention::GIVEN_BACK,
     ledger::EMPTY, lists, shipping::Count,
 };
-use crate::stock::{Leg, batch::CHAIN_LEGS_MAX};
+use crate::stock::Leg;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -199,9 +199,9 @@ impl OrderState {
         self.books().terms.is_external
     }
 
-    pub(crate) fn is_batched(&self) -> bool {
-        let is_large = self.details.as_ref().is_some_and(|details| details.items.len() > CHAIN_LEGS_MAX);
-        is_large || self.books().terms.is_batched
+    /// True if the stocks may hold the order's units tentatively until it keeps or commits them.
+    pub(crate) fn reserves_tentatively(&self) -> bool {
+        self.line_count() > 1 || self.books().terms.is_batched
     }
 
     /// True if the order has a payment, or will have one if nothing fails.

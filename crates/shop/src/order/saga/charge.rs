@@ -9,7 +9,7 @@ use crate::{
 use quorate_entity::Effect;
 
 const KEEP_TIMER: &str = "keep";
-/// Time for which the units of a batch stay tentative during the payment. Others who want them wait so long.
+/// Time for which the units of a basket stay tentative during the payment. Others who want them wait so long.
 const KEEP_AFTER_MS: u64 = 1_000;
 const DUE_TIMER: &str = "reservation";
 
@@ -24,7 +24,7 @@ pub(super) fn begin_payment(saga: &mut Saga) {
         saga.emit(Fact::PaymentDeferred);
         return commit_stock(saga);
     }
-    if saga.state().is_batched() {
+    if saga.state().reserves_tentatively() {
         let at_ms = saga.now_ms + KEEP_AFTER_MS;
         saga.effect(Effect::schedule::<Order>(KEEP_TIMER, at_ms, &Command::KeepStock));
     }
@@ -115,7 +115,7 @@ pub(super) fn reservation_due(saga: &mut Saga) {
 fn commit_stock(saga: &mut Saga) {
     saga.emit(Fact::StockCommitted);
     saga.tell_stocks(&stock::Command::Commit(Owner::order(saga.id)));
-    if saga.state().is_batched() {
+    if saga.state().reserves_tentatively() {
         saga.effect(Effect::cancel_schedule(KEEP_TIMER));
     }
 }

@@ -7,10 +7,7 @@ use crate::{
         StockTrack,
     },
     payment,
-    stock::{
-        self, Leg, Owner, Undo, UndoLeg,
-        batch::{LEGS_MIN, Work},
-    },
+    stock::{Leg, Owner, Step, basket},
 };
 
 /// Starts the compensation, unless it is already in progress.
@@ -86,24 +83,23 @@ pub(super) fn follow_total(saga: &mut Saga, refunded: i64, failure: Option<&str>
     }
 }
 
-/// An undo reaches most stocks through another entity, so it can overtake what the order has told them itself. That
-/// matters only after a correction. The order then clears the shelves itself, behind its earlier commands.
+/// After a correction, the order clears the shelves itself, behind its earlier commands. That matters during an upgrade,
+/// because a chain or a batch can overtake those.
 fn give_stock_back(saga: &mut Saga) {
-    let state = saga.state();
-    let Some((sku, undo)) = undo_chain(state, saga.id) else { return saga.emit(Fact::StockUndone) };
-    let is_batched = undo.legs.len() >= LEGS_MIN && state.is_batched();
-    let is_corrected = has_corrected_shelves(state);
+    let legs = legs_to_undo(saga.state());
+    if legs.is_empty() {
+        return saga.emit(Fact::StockUndone);
+    }
+    let is_corrected = has_corrected_shelves(saga.state());
     if is_corrected {
-        let items: Vec<_> = undo.legs.iter().map(|leg| Leg { sku: leg.sku.clone(), quantity: leg.quantity }).collect();
+        let items: Vec<_> = legs.iter().map(|(leg, _)| leg.clone()).collect();
         fulfill::clear_shelves(saga, &saga.next_return_id(), &items);
     }
     saga.emit(Fact::UndoStarted);
-    match (is_batched, is_corrected) {
-        (true, false) => saga.effect(Work::Undo(undo).begin()),
-        (true, true) => saga.effect(Work::UndoCleared(undo).begin()),
-        (false, false) => saga.tell_stock(sku, &stock::Command::Undo(undo)),
-        (false, true) => saga.tell_stock(sku, &stock::Command::UndoCleared(undo)),
-    }
+    let steps = legs.iter().map(|&(Leg { ref sku, quantity }, is_committed)| {
+        (sku, if is_corrected { Step::UndoCleared { quantity } } else { Step::Undo { quantity, is_committed } })
+    });
+    saga.effect(basket::ask(basket::UNDO, &Owner::order(saga.id), steps));
 }
 
 /// True if a shipment was undone, or unshipped units were written off.
@@ -112,9 +108,9 @@ fn has_corrected_shelves(state: &OrderState) -> bool {
     state.shipping.undone_fulfillments() > 0 || written_off.any(|back| back.kind == ReturnKind::Cancellation)
 }
 
-/// The chain that undoes every SKU that is held, backordered or committed; `None` if there is none. Units that were
-/// cancelled before are back in stock already.
-fn undo_chain(state: &OrderState, order_id: &str) -> Option<(String, Undo)> {
+/// Every leg that is held, backordered or committed, with `true` if it is committed. Units that were cancelled before are
+/// back in stock already.
+fn legs_to_undo(state: &OrderState) -> Vec<(Leg, bool)> {
     let has_cart = state.books().terms.reservation.is_some();
     let leg = |(r, quantity): (&Reservation, u32)| {
         let is_committed = match r.status {
@@ -123,11 +119,9 @@ fn undo_chain(state: &OrderState, order_id: &str) -> Option<(String, Undo)> {
             ReservationStatus::Requested if has_cart => false,
             _ => return None,
         };
-        (quantity > 0).then(|| UndoLeg { sku: r.sku.clone(), quantity, is_committed })
+        (quantity > 0).then(|| (Leg { sku: r.sku.clone(), quantity }, is_committed))
     };
-    let legs: Vec<_> = state.stocked().iter().zip(state.left_to_fulfill()).filter_map(leg).collect();
-    let first = legs.first()?.sku.clone();
-    Some((first, Undo { owner: Owner::order(order_id), legs }))
+    state.stocked().iter().zip(state.left_to_fulfill()).filter_map(leg).collect()
 }
 
 /// Lets an order that is unwound need attention only while a chargeback leaves some of its money with the shop.

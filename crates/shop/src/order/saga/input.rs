@@ -6,7 +6,7 @@ use crate::{
     order::model::{
         Command, Extras, NewOrder, RefundChange, RefundOutcome, Resolution, ReturnTerms, Reversal, Terms, Update,
     },
-    stock::{Answer, Leg},
+    stock::{Answer, Grant, Leg},
     timeline::Timeline,
 };
 
@@ -20,7 +20,7 @@ pub(crate) enum Input {
 
 /// A client's request. An empty list of items means all that are left.
 pub(crate) enum Request {
-    Place { order: Box<NewOrder>, extras: Option<Box<Extras>>, terms: Option<Box<Terms>>, queues_all: bool },
+    Place { order: Box<NewOrder>, extras: Option<Box<Extras>>, terms: Option<Box<Terms>> },
     Update(Box<Update>),
     Cancel(Cancellation),
     Fulfill { items: Vec<Leg>, tracking: Option<String> },
@@ -59,6 +59,11 @@ pub(crate) enum OnAttention {
 /// A message from a stock, a reservation, the payment or a timer. [`Command`] describes the fields.
 pub(crate) enum Notice {
     Stock(Answer),
+    AskStocks,
+    StocksTried(Vec<Grant>),
+    RestockReturn {
+        return_id: String,
+    },
     LinesQueued {
         legs: Vec<u16>,
     },
@@ -120,6 +125,7 @@ impl Notice {
                 | Self::DisputeChanged { .. }
                 | Self::DisputeLost { .. }
                 | Self::KeepStock
+                | Self::AskStocks
         )
     }
 }

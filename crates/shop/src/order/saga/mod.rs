@@ -20,11 +20,19 @@ mod reserve;
 mod resolve;
 mod returns;
 
-use crate::order::model::{Command, Event, OrderState, Rejection, Reply, lists};
+use crate::{
+    order::model::{Command, Event, OrderState, Rejection, Reply, lists},
+    stock::{Answer, basket},
+    stored::reserving::without_asks,
+};
 use draft::Saga;
 use hold::guard_last_money;
 use input::{Input, Notice, Request};
-use quorate_entity::{__private::RowBuffer, Codec, Context, Decision, Entity, Row};
+use quorate_entity::{__private::RowBuffer, Codec, Context, Decision, Effect, Entity, Replies, Row};
+
+/// Maximum number of stocks that the decision on a client's request asks for units or restocks. That decision also stores
+/// the order as its reply, and more asks might not fit into its log entry.
+const REQUEST_ASKS_MAX: usize = 100;
 
 /// The entity; its id is `ord_…`.
 pub struct Order;
@@ -52,14 +60,23 @@ impl Entity for Order {
     }
 
     fn decide(state: &OrderState, command: Command, context: &Context<'_>) -> Decision<Self> {
-        let input = Input::from(command);
-        let is_request = matches!(input, Input::Request(_));
-        let mut saga = Saga::new(state, context);
-        if let Err(rejection) = handle(&mut saga, input) {
-            return Decision::Reject(rejection);
+        let mut decision = decide(state, command, context);
+        if let Decision::Accept { effects, reply: Reply::Order(_), .. } = &mut decision {
+            effects.iter_mut().for_each(|effect| postpone_many_asks(effect, context.id));
         }
-        compensate::compensate(&mut saga);
-        saga.accept(is_request)
+        decision
+    }
+
+    fn decide_without_asks(state: &OrderState, command: Command, context: &Context<'_>) -> Decision<Self> {
+        without_asks::decide_order(state, command, context)
+    }
+
+    fn replied(replies: Replies) -> Option<Command> {
+        Some(match replies.tag.as_str() {
+            basket::TRY => Command::StocksTried(basket::grants(&replies)),
+            basket::UNDO => Command::Stock(Answer::Undone),
+            _ => Command::ReturnRestocked { return_id: replies.tag },
+        })
     }
 
     fn evolve(state: &mut OrderState, event: &Event) {
@@ -83,6 +100,30 @@ impl Entity for Order {
     }
 }
 
+pub(crate) fn decide(state: &OrderState, command: Command, context: &Context<'_>) -> Decision<Order> {
+    let input = Input::from(command);
+    let is_request = matches!(input, Input::Request(_));
+    let mut saga = Saga::new(state, context);
+    if let Err(rejection) = handle(&mut saga, input) {
+        return Decision::Reject(rejection);
+    }
+    compensate::compensate(&mut saga);
+    saga.accept(is_request)
+}
+
+/// Leaves the asks to a decision of their own. Those of an undo always fit, because its events are small.
+fn postpone_many_asks(effect: &mut Effect, id: &str) {
+    let command = match effect {
+        Effect::Ask(asks) if asks.commands.len() > REQUEST_ASKS_MAX => match asks.tag.as_str() {
+            basket::TRY => Command::AskStocks,
+            basket::UNDO => return,
+            return_id => Command::RestockReturn { return_id: return_id.to_owned() },
+        },
+        _ => return,
+    };
+    *effect = Effect::tell::<Order>(id, &command);
+}
+
 fn handle(saga: &mut Saga, input: Input) -> Result<(), Rejection> {
     let is_placed = saga.state().details.is_some();
     match input {
@@ -100,7 +141,7 @@ fn handle(saga: &mut Saga, input: Input) -> Result<(), Rejection> {
 
 fn serve(saga: &mut Saga, request: Request) -> Result<(), Rejection> {
     match request {
-        Request::Place { order, extras, terms, queues_all } => place::place(saga, *order, extras, terms, queues_all),
+        Request::Place { order, extras, terms } => place::place(saga, *order, extras, terms),
         Request::Update(update) => place::update(saga, *update),
         Request::Cancel(cancellation) => guard_last_money(saga, |saga| cancel::cancel(saga, cancellation)),
         Request::Fulfill { items, tracking } => fulfill::fulfill(saga, items, tracking),
@@ -123,6 +164,9 @@ fn serve(saga: &mut Saga, request: Request) -> Result<(), Rejection> {
 fn take_notice(saga: &mut Saga, notice: Notice) {
     match notice {
         Notice::Stock(answer) => reserve::stock_answered(saga, answer),
+        Notice::AskStocks => reserve::ask_stocks(saga),
+        Notice::StocksTried(grants) => reserve::stocks_tried(saga, &grants),
+        Notice::RestockReturn { return_id } => returns::restock_return(saga, &return_id),
         Notice::LinesQueued { legs } => reserve::lines_queued(saga, &legs),
         Notice::ReservationNotHeld { detail } => reserve::reservation_not_held(saga, detail),
         Notice::ReturnRestocked { return_id } => returns::return_restocked(saga, return_id),

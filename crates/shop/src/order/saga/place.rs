@@ -12,7 +12,6 @@ pub(super) fn place(
     order: NewOrder,
     extras: Option<Box<Extras>>,
     terms: Option<Box<Terms>>,
-    queues_all: bool,
 ) -> Result<(), Rejection> {
     if saga.state().details.is_some() {
         return Err(Rejection::AlreadyExists);
@@ -32,11 +31,7 @@ pub(super) fn place(
         (Some(extras), None) => Fact::PlacedWith(details, Arc::new(*extras)),
         (Some(extras), Some(terms)) => Fact::PlacedOnTerms(details, Arc::new(*extras), terms),
     });
-    if queues_all {
-        reserve::reserve_all(saga);
-    } else {
-        reserve::reserve_from(saga, 0);
-    }
+    reserve::begin(saga);
     Ok(())
 }
 

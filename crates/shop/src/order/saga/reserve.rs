@@ -1,12 +1,12 @@
 //! The reservation of an order's stock. An order may wait for it: `pending → backordered → reserved`.
 //!
 //! ```text
-//! order ─▶ batch ─▶ stock(a): held, stock(b): queued, stock(c): queued ─▶ order: backordered
-//!                                        └─ stock comes in ─┴─▶ order: reserved, after the last one
+//! order ─▶ stock(a): held, stock(b): queued, stock(c): queued ─▶ order: backordered
+//!                               └─ stock comes in ─┴─▶ order: reserved, after the last one
 //! ```
 //!
 //! A leg can wait for weeks. The order keeps the legs that it already holds until all are held, or until it is
-//! cancelled. An order of format 5, or with a chain, waits for one leg at a time, and then asks for the later ones.
+//! cancelled. An order that a chain or a batch of format 5 has queued waits for one leg, and then asks for all legs.
 //!
 //! Effects arrive in any order: the message that such a leg is served can arrive before the message that it
 //! waits. A message about a leg that is already held is late and changes nothing.
@@ -16,40 +16,40 @@ use crate::{
     Reservation,
     order::model::{self, Ending, Fact, NOT_HELD, OrderState, Reason, ReservationStatus, Status, StockTrack},
     reservation,
-    stock::{
-        self, Answer, Leg, Owner, Route,
-        batch::{Basket, Work},
-    },
+    stock::{self, Answer, Grant, Leg, Owner, Route, basket::Basket},
 };
 use quorate_entity::Effect;
 
-pub(super) fn reserve_all(saga: &mut Saga) {
-    let Some(details) = saga.details() else { return };
-    let route = route_from(saga.state(), saga.id, 0);
-    let may_wait = details.backorder;
-    let request = match &saga.state().books().terms.reservation {
-        Some(id) => Effect::tell::<Reservation>(id, &reservation::Command::HandOverAll { route, may_wait }),
-        None if route.legs.is_empty() => return stock_reserved(saga),
-        None => Work::ReserveAll(Basket { route, may_wait, cart: None }).begin(),
-    };
-    saga.effect(request);
+/// An order with a cart asks its stocks after the reservation has handed its units over.
+pub(super) fn begin(saga: &mut Saga) {
+    let Some(cart) = &saga.state().books().terms.reservation else { return ask_stocks(saga) };
+    let Basket { owner, legs, may_wait } = basket(saga);
+    let hand_over = reservation::Command::HandOverAll { route: Route { owner, done: 0, legs }, may_wait };
+    saga.effect(Effect::tell::<Reservation>(cart, &hand_over));
 }
 
-/// Requests the legs after the first `done`, up to the first one that waits.
-pub(super) fn reserve_from(saga: &mut Saga, done: u16) {
-    let Some(details) = saga.details() else { return };
-    let state = saga.state();
-    let route = route_from(state, saga.id, done);
-    let may_wait = details.backorder;
-    let request = match (state.books().terms.reservation.clone(), state.stocked().get(usize::from(done))) {
-        (Some(id), _) if done == 0 => {
-            Effect::tell::<Reservation>(id, &reservation::Command::HandOver { route, may_wait })
+pub(super) fn ask_stocks(saga: &mut Saga) {
+    if saga.state().stocked().is_empty() {
+        stock_reserved(saga);
+    } else if saga.state().stock == StockTrack::Reserving {
+        saga.effect(basket(saga).try_all());
+    }
+}
+
+pub(super) fn stocks_tried(saga: &mut Saga, grants: &[Grant]) {
+    if saga.state().stock != StockTrack::Reserving {
+        return;
+    }
+    let (answer, tells) = basket(saga).conclude(grants);
+    tells.into_iter().for_each(|tell| saga.effect(tell));
+    match answer {
+        Some(Answer::Backordered { .. }) if saga.state().reservations.len() > 1 => {
+            let queued = (0..).zip(grants).filter(|(_, grant)| **grant == Grant::Queued);
+            lines_queued(saga, &queued.map(|(leg, _)| leg).collect::<Vec<_>>());
         }
-        (_, None) => return stock_reserved(saga),
-        _ if state.is_batched() => Work::Reserve(Basket { route, may_wait, cart: None }).begin(),
-        (_, Some(first)) => stock::tell(&first.sku, &stock::Command::Reserve { route, may_wait }),
-    };
-    saga.effect(request);
+        Some(answer) => stock_answered(saga, answer),
+        None => {}
+    }
 }
 
 pub(super) fn stock_answered(saga: &mut Saga, answer: Answer) {
@@ -111,12 +111,12 @@ fn backorder_served(saga: &mut Saga, done: u16, sku: String) {
     }
     saga.emit(Fact::BackorderServed { done, sku });
     match saga.state().stock {
-        StockTrack::Reserving => reserve_from(saga, done + 1),
+        StockTrack::Reserving => ask_stocks(saga),
         _ => charge::begin_payment(saga),
     }
 }
 
-/// Records the end of a stock chain if the order waits for it in this track. Returns whether it did.
+/// Records the answer of the stocks if the order waits for it in this track. Returns whether it did.
 fn stock_settles(saga: &mut Saga, waiting: StockTrack, fact: Fact) -> bool {
     let waits = saga.state().stock == waiting;
     if waits {
@@ -125,11 +125,11 @@ fn stock_settles(saga: &mut Saga, waiting: StockTrack, fact: Fact) -> bool {
     waits
 }
 
-/// The legs after the first `done`.
-fn route_from(state: &OrderState, order_id: &str, done: u16) -> Route {
-    let leg = |r: &model::Reservation| Leg { sku: r.sku.clone(), quantity: r.quantity };
-    let legs = state.stocked().iter().skip(usize::from(done)).map(leg).collect();
-    Route { owner: Owner::order(order_id), done, legs }
+fn basket(saga: &Saga) -> Basket {
+    let state = saga.state();
+    let leg = |leg: &model::Reservation| Leg { sku: leg.sku.clone(), quantity: leg.quantity };
+    let may_wait = state.details.as_ref().is_some_and(|details| details.backorder);
+    Basket { owner: Owner::order(saga.id), legs: state.stocked().iter().map(leg).collect(), may_wait }
 }
 
 /// True if this is the leg after the first `done` legs, and it is neither held nor released.

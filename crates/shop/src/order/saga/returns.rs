@@ -1,7 +1,7 @@
 //! Everything that a customer gets back: returned items, items that will not be sent, and money.
 //!
 //! ```text
-//! give back ─┬─▶ stock(a) ─▶ stock(b) ─▶ … ─▶ order: restocked
+//! give back ─┬─▶ stock(a), stock(b), … ─▶ order: restocked
 //!            └─▶ payment ─▶ gateway ─▶ payment ─▶ order: refunded
 //!                              └ declined, or no answer ─▶ order: needs_attention ─▶ resolved
 //! ```
@@ -14,14 +14,11 @@ use super::{draft::Saga, fulfill, invoice};
 use crate::{
     Money,
     order::model::{
-        Action, Conflict, Fact, GivenBack, OrderState, RETURNS_MAX, Refund, Rejection, ReturnKind, ReturnTerms,
+        Action, Conflict, Fact, GivenBack, Line, OrderState, RETURNS_MAX, Refund, Rejection, ReturnKind, ReturnTerms,
         return_id,
     },
     payment,
-    stock::{
-        self, Leg, Restock,
-        batch::{LEGS_MIN, Work},
-    },
+    stock::{Leg, Owner, Step, basket},
 };
 
 pub(super) fn take_back(
@@ -123,17 +120,28 @@ pub(super) fn given_back(
 pub(super) fn restock_and_refund(saga: &mut Saga, given: GivenBack, fact: impl FnOnce(GivenBack) -> Fact) {
     let return_id = given.return_id.clone();
     let legs = saga.state().with_stock(&given.items);
-    let Some(first) = legs.first().map(|leg| leg.sku.clone()) else {
+    if legs.is_empty() {
         refund_for(saga, fact(given));
         return saga.emit(Fact::ReturnRestocked { return_id });
-    };
-    let restock = Restock { order_id: saga.id.to_owned(), return_id, legs };
-    if restock.legs.len() >= LEGS_MIN && saga.state().is_batched() {
-        saga.effect(Work::Restock(restock).begin());
-    } else {
-        saga.tell_stock(first, &stock::Command::Restock(restock));
     }
+    restock(saga, &return_id, &legs);
     refund_for(saga, fact(given));
+}
+
+pub(super) fn restock_return(saga: &mut Saga, return_id: &str) {
+    let Some(at) = saga.return_at(|id, _| id == return_id) else { return };
+    let state = saga.state();
+    let leg = |line: &Line| {
+        Some(Leg { sku: state.stocked().get(usize::from(line.leg))?.sku.clone(), quantity: line.quantity })
+    };
+    let legs: Vec<_> = state.shipping.returns[at].lines.iter().filter_map(leg).collect();
+    restock(saga, return_id, &legs);
+}
+
+/// The tag of the asks is the id of the return.
+fn restock(saga: &mut Saga, return_id: &str, legs: &[Leg]) {
+    let step = |leg: &Leg| Step::Restock { return_id: return_id.to_owned(), quantity: leg.quantity };
+    saga.effect(basket::ask(return_id, &Owner::order(saga.id), legs.iter().map(|leg| (&leg.sku, step(leg)))));
 }
 
 /// Records that the customer is owed money. It is refunded only when staff say so.

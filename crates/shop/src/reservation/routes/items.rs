@@ -5,7 +5,6 @@ use crate::{
     Reservation, ReservationView,
     openapi::{ProblemResponse, WriteHeaders},
     reservation::{ChangeReservation, Command, Fact, Refused, Rejection, Reply, State, Status},
-    stock::batch::Way,
 };
 use axum::{
     extract::Path,
@@ -52,8 +51,6 @@ pub async fn change_items(Path(id): Path<String>, reservation: Form<ChangeReserv
     let change = reservation.check(ChangeReservation::validate)?;
     let api = &change.api;
     api.cluster.require(Feature::ReservationChanges)?;
-    // Like an order that takes a cart, a change always needs batches.
-    Way::choose(&api.cluster, 1, true)?;
     let entity = api.cluster.entity::<Reservation>(id.as_str());
     let Answer { reply, version, replayed, receipt } = ask_in_turn(&entity, &change).await?;
     let Reply::Reservation(state) = reply else { return Err(no_answer::<Reservation>(&id)) };

@@ -1,40 +1,21 @@
-//! A batch asks many stocks at once, counts their answers, and gives its owner one answer. It then deletes itself. The
-//! owner cannot count: each of its decisions costs time for all of its lines.
-//!
-//! ```text
-//! take over a cart ─▶ try all legs ─▶ none is missed ─▶ owner: reserved, or queued
-//!                        ▲    └─▶ release the legs after the first miss
-//!                        └─ held or queued ── claim the missed leg ── refused ─▶ owner
-//! ```
-//!
-//! All units and places in queues are tentative until the owner keeps or commits them. A stock neither refuses nor queues
-//! anybody because of tentative ones: a try misses, and a claim is put off. So a basket that fails makes nobody else fail,
-//! and a backorder waits only for orders that had all their legs before it. A claim's owner has only SKUs that sort before
-//! the claimed one, so claims never wait in a circle.
+//! A batch tells many stocks at once, counts their answers, and gives its owner one answer. It then deletes itself. It
+//! follows the [rule for baskets](crate::stock::basket), and stores each phase of it.
 
 use super::{
-    Answer, Leg, Owner, Restock, Route, Undo,
-    steps::{Request, Step, Wanted},
-    tell,
+    PAUSE_MS,
+    chain::{Restock, Undo},
+    requests::Request,
 };
 use crate::{
     order::{self, Order},
-    reservation::{self, Reservation},
+    stock::{self, Answer, Leg, Owner, Route, Step, Wanted, tell},
     tail::Tail,
     webhooks::delivery::Never,
 };
 use quorate_entity::{Codec, Context, Decision, Draft, Effect, Entity};
-use quorate_http::problem::{Code, Problem};
-use quorate_runtime::Cluster;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
-/// A chain over fewer legs is cheaper than a batch, and nearly as fast. Only a new order uses a batch nevertheless.
-pub const LEGS_MIN: usize = 4;
-/// Maximum number of legs in a chain. Each link carries all later legs.
-pub const CHAIN_LEGS_MAX: usize = 100;
-/// The pause before a further try. A timer of this length also begins a new count for `shard.chain_max`.
-pub(super) const PAUSE_MS: u64 = 120;
 /// After a claim of one of these first legs, the next try needs no pause, because the chain of tells is still short.
 const LEGS_WITHOUT_PAUSE: usize = 16;
 
@@ -49,8 +30,6 @@ pub enum Work {
     Restock(Restock),
     UndoCleared(Undo),
     ReserveAll(Basket),
-    /// Ends the change of a reservation. A leg has the quantity that the reservation holds from now on, which can be 0.
-    Resize(Route),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,14 +37,6 @@ pub struct Basket {
     pub route: Route,
     pub may_wait: bool,
     pub cart: Option<Cart>,
-}
-
-/// The way in which a new order or reservation asks its stocks.
-#[derive(Clone, Copy, PartialEq)]
-pub enum Way {
-    Chain,
-    /// [`Work::ReserveAll`]
-    AllLegs,
 }
 
 /// A reservation whose units an order takes over.
@@ -121,22 +92,6 @@ pub enum Event {
     Queued(u16),
 }
 
-impl Way {
-    /// The way for so many lines. An error if they need a batch, and the program has none.
-    pub fn choose(cluster: &Cluster, lines: usize, has_cart: bool) -> Result<Self, Problem> {
-        let needs_batch = lines > CHAIN_LEGS_MAX || has_cart;
-        if lines == 1 && !needs_batch {
-            return Ok(Self::Chain);
-        }
-        if !cluster.has_entity::<Batch>() {
-            let detail =
-                format!("`reservation` and more than {CHAIN_LEGS_MAX} lines need the whole app: add `Shop::new()`");
-            return if needs_batch { Err(Problem::new(Code::ValidationFailed, detail)) } else { Ok(Self::Chain) };
-        }
-        Ok(Self::AllLegs)
-    }
-}
-
 impl Work {
     /// Starts the batch for this work.
     pub fn begin(self) -> Effect {
@@ -145,7 +100,6 @@ impl Work {
                 format!("{}:reserve-{}", route.owner.id(), route.done)
             }
             Self::Undo(undo) | Self::UndoCleared(undo) => format!("{}:undo", undo.owner.id()),
-            Self::Resize(route) => format!("{}:resize", route.owner.id()),
             Self::Restock(Restock { order_id, return_id, .. }) => {
                 format!("{order_id}:restock-{}", return_id.rsplit('_').next().unwrap_or_default())
             }
@@ -156,15 +110,13 @@ impl Work {
     fn basket(&self) -> Option<&Basket> {
         match self {
             Self::Reserve(basket) | Self::ReserveAll(basket) => Some(basket),
-            Self::Undo(_) | Self::Restock(_) | Self::UndoCleared(_) | Self::Resize(_) => None,
+            Self::Undo(_) | Self::Restock(_) | Self::UndoCleared(_) => None,
         }
     }
 
     fn owner(&self) -> Owner {
         match self {
-            Self::Reserve(Basket { route, .. }) | Self::ReserveAll(Basket { route, .. }) | Self::Resize(route) => {
-                route.owner.clone()
-            }
+            Self::Reserve(Basket { route, .. }) | Self::ReserveAll(Basket { route, .. }) => route.owner.clone(),
             Self::Undo(undo) | Self::UndoCleared(undo) => undo.owner.clone(),
             Self::Restock(restock) => Owner::order(&restock.order_id),
         }
@@ -252,19 +204,9 @@ impl Decider<'_> {
                 let step = |sku| Step::TakeOver { cart: cart.id.clone(), quantity: *wanted.get(sku).unwrap_or(&0) };
                 self.ask(Phase::TakingOver, cart.skus.iter().map(|sku| (sku, step(sku))).collect());
             }
-            Work::Undo(Undo { legs, .. }) => {
-                let steps = legs
-                    .iter()
-                    .map(|leg| (&leg.sku, Step::Undo { quantity: leg.quantity, is_committed: leg.is_committed }));
-                self.ask(Phase::GivingBack, steps.collect());
-            }
-            Work::UndoCleared(Undo { legs, .. }) => {
-                let steps = legs.iter().map(|leg| (&leg.sku, Step::UndoCleared { quantity: leg.quantity }));
-                self.ask(Phase::GivingBack, steps.collect());
-            }
-            Work::Resize(Route { legs, .. }) => {
-                let steps = legs.iter().map(|leg| (&leg.sku, Step::Resize { quantity: leg.quantity }));
-                self.ask(Phase::GivingBack, steps.collect());
+            Work::Undo(Undo { legs, .. }) | Work::UndoCleared(Undo { legs, .. }) => {
+                let is_cleared = matches!(**self.work, Work::UndoCleared(_));
+                self.ask(Phase::GivingBack, legs.iter().map(|leg| (&leg.sku, leg.step(is_cleared))).collect());
             }
             Work::Restock(Restock { return_id, legs, .. }) => {
                 let step = |leg: &Leg| Step::Restock { return_id: return_id.clone(), quantity: leg.quantity };
@@ -276,8 +218,8 @@ impl Decider<'_> {
     fn try_legs(&mut self, first: usize) {
         let Some(basket) = self.work.basket() else { return };
         let step = |at, leg: &Leg| match **self.work {
-            Work::ReserveAll(_) => Step::TryOrQueue(basket.wanted(at)),
-            _ => Step::Try { leg: at, quantity: leg.quantity },
+            Work::ReserveAll(_) => Step::Try(basket.wanted(at)),
+            _ => Step::OldTry { leg: at, quantity: leg.quantity },
         };
         let legs = basket.route.legs.iter().enumerate().skip(first);
         let steps: Vec<_> = legs.map(|(at, leg)| (&leg.sku, step(at, leg))).collect();
@@ -289,7 +231,7 @@ impl Decider<'_> {
         let owner = self.work.owner();
         for (sku, step) in steps {
             let request = Request { batch: self.context.id.to_owned(), owner: owner.clone(), step };
-            self.draft.effect(tell(sku, &super::Command::Batched(request)));
+            self.draft.effect(tell(sku, &stock::Command::Batched(request)));
         }
         self.advance();
     }
@@ -308,9 +250,6 @@ impl Decider<'_> {
             Work::ReserveAll(basket) => self.advance_all_legs(basket),
             Work::Reserve(basket) => self.advance_up_to_first_wait(basket),
             Work::Undo(undo) | Work::UndoCleared(undo) => self.end(undo.owner.tell(Answer::Undone)),
-            Work::Resize(route) => {
-                self.end(Effect::tell::<Reservation>(route.owner.id(), &reservation::Command::Resized))
-            }
             Work::Restock(Restock { order_id, return_id, .. }) => {
                 let restocked = order::Command::ReturnRestocked { return_id: return_id.clone() };
                 self.end(Effect::tell::<Order>(order_id, &restocked));
@@ -339,7 +278,7 @@ impl Decider<'_> {
                 self.ask(Phase::ReleasingAfter(missed), steps.collect());
             }
             (Phase::ReleasingAfter(missed), _) => {
-                self.ask(Phase::Claiming(missed), vec![(&legs[missed].sku, Step::ClaimOrQueue(basket.wanted(missed)))]);
+                self.ask(Phase::Claiming(missed), vec![(&legs[missed].sku, Step::Claim(basket.wanted(missed)))]);
             }
             (Phase::Claiming(claimed), _) if claimed < LEGS_WITHOUT_PAUSE => self.try_legs(claimed + 1),
             (Phase::Claiming(claimed), _) => self.try_after_pause(claimed + 1),
@@ -356,7 +295,7 @@ impl Decider<'_> {
             }
             (Phase::ReleasingAfter(missed), _) => {
                 let Wanted { leg, quantity, may_wait } = basket.wanted(missed);
-                let claim = Step::Claim { done: done + leg, quantity, may_wait };
+                let claim = Step::OldClaim { done: done + leg, quantity, may_wait };
                 self.ask(Phase::Claiming(missed), vec![(&legs[missed].sku, claim)]);
             }
             (Phase::Claiming(claimed), _) => self.try_after_pause(claimed + 1),
@@ -370,7 +309,7 @@ impl Decider<'_> {
     }
 
     fn keep(&mut self, legs: &[Leg]) {
-        let keep = super::Command::Keep(self.work.owner());
+        let keep = stock::Command::Keep(self.work.owner());
         legs.iter().for_each(|leg| self.draft.effect(tell(&leg.sku, &keep)));
     }
 

@@ -1,0 +1,92 @@
+//! The rule by which an owner reserves its legs. Orders, reservations and their additions all follow it.
+//!
+//! ```text
+//! try all legs ─┬─ all are held or queued ─▶ reserved, or backordered
+//!      ▲        ├─ a refusal comes first ──▶ undo the later legs ─▶ refused
+//!      │        └─ a miss comes first ─────▶ release the later legs, and claim the missed one
+//!      └───────────────── the stock has settled the claim ──────────────────────┘
+//! ```
+//!
+//! An owner stores nothing about a round. It has one round or one claim at a time, and a repeated try changes nothing.
+//!
+//! The units and the places in queues of several legs are tentative until the owner keeps or commits them. A stock neither
+//! refuses nor queues anybody because of tentative ones. So a basket that fails makes nobody else fail, and a backorder
+//! waits only for orders that had all their legs before it. A claim's owner has only SKUs that sort before the claimed one,
+//! so claims never wait in a circle.
+
+use super::{Answer, Command, Grant, Leg, Owner, Reply, Step, Stock, Wanted, sku, tell};
+use quorate_entity::{Effect, Replies};
+
+/// The tag of the asks of a round.
+pub(crate) const TRY: &str = "try";
+/// The tag of the asks that give units back.
+pub(crate) const UNDO: &str = "undo";
+
+/// The units that one owner wants.
+pub(crate) struct Basket {
+    pub owner: Owner,
+    /// Sorted by SKU.
+    pub legs: Vec<Leg>,
+    pub may_wait: bool,
+}
+
+impl Basket {
+    /// Begins a round.
+    pub fn try_all(&self) -> Effect {
+        let step = if self.legs.len() == 1 { Step::TryAlone } else { Step::Try };
+        ask(TRY, &self.owner, self.legs.iter().enumerate().map(|(at, leg)| (&leg.sku, step(self.wanted(at)))))
+    }
+
+    /// Ends a round. Returns the owner's answer, unless it must wait for a claim, and its tells to the stocks.
+    pub fn conclude(&self, grants: &[Grant]) -> (Option<Answer>, Vec<Effect>) {
+        let mut legs = self.legs.iter().zip(grants).zip(0..);
+        let Some(((leg, grant), done)) = legs.find(|((_, grant), _)| !matches!(grant, Grant::Held | Grant::Queued))
+        else {
+            return self.all_granted(grants);
+        };
+        let tell_step = |leg: &Leg, step| tell(&leg.sku, &Command::Step { owner: self.owner.clone(), step });
+        let later = legs.map(|(leg, _)| leg).filter(|(_, grant)| !matches!(grant, Grant::Missed | Grant::Refused(_)));
+        match grant {
+            Grant::Refused(refusal) => {
+                let undo = |leg: &Leg| tell_step(leg, Step::Undo { quantity: leg.quantity, is_committed: false });
+                let refused = Answer::Refused { done, sku: leg.sku.clone(), refusal: refusal.clone() };
+                (Some(refused), later.map(|(leg, _)| undo(leg)).collect())
+            }
+            Grant::Waits => (None, Vec::new()),
+            // The reply is lost. A claim would make the only leg tentative, and nobody would keep it.
+            _ if self.legs.len() == 1 => (None, vec![self.try_all()]),
+            _ => {
+                let claim = tell_step(leg, Step::Claim(self.wanted(usize::from(done))));
+                (None, later.map(|(leg, _)| tell_step(leg, Step::Release)).chain([claim]).collect())
+            }
+        }
+    }
+
+    fn all_granted(&self, grants: &[Grant]) -> (Option<Answer>, Vec<Effect>) {
+        if let Some(((leg, _), done)) =
+            self.legs.iter().zip(grants).zip(0..).find(|((_, grant), _)| **grant == Grant::Queued)
+        {
+            return (Some(Answer::Backordered { done, sku: leg.sku.clone() }), Vec::new());
+        }
+        // An order usually commits at once, and keeps its units itself if its payment is slow. A resize ends an addition.
+        let must_keep = matches!(self.owner, Owner::Reservation(_)) && self.legs.len() > 1;
+        let kept = if must_keep { &self.legs[..] } else { &[] };
+        (Some(Answer::Reserved), kept.iter().map(|leg| tell(&leg.sku, &Command::Keep(self.owner.clone()))).collect())
+    }
+
+    fn wanted(&self, at: usize) -> Wanted {
+        let leg = u16::try_from(at).expect("an owner has at most 1,500 legs");
+        Wanted { leg, quantity: self.legs[at].quantity, may_wait: self.may_wait }
+    }
+}
+
+/// Asks the stock of each SKU for one step of `owner`.
+pub(crate) fn ask<'a>(tag: &str, owner: &Owner, steps: impl Iterator<Item = (&'a String, Step)>) -> Effect {
+    let commands = steps.map(|(sku, step)| (sku::entity_id(sku), Command::Step { owner: owner.clone(), step }));
+    Effect::ask_all::<Stock>(tag, commands)
+}
+
+/// The replies of a round, in the order of the legs.
+pub(crate) fn grants(replies: &Replies) -> Vec<Grant> {
+    replies.of::<Stock>().map(|reply| if let Ok(Reply::Tried(grant)) = reply { grant } else { Grant::Lost }).collect()
+}

@@ -1,0 +1,153 @@
+//! A stock's side of the [rule for baskets](super::basket): tries, and the line of claims.
+//!
+//! A request is *contested* if its answer depends on the tentative units of others. It then waits as a claim, and no later
+//! request gets units before it. The stock settles its claims in the order of their arrival, in the decision that ends the
+//! contest, and tells each owner to try again.
+
+use super::{
+    BACKORDERS_MAX, Command, Event, Owner, RESERVATIONS_MAX, Reply, SERVE_BATCH_MAX, State, Stock, Wanted,
+    serve::StockDraft, state::Admission,
+};
+use crate::order::Refusal;
+use quorate_entity::{Context, Decision, Effect};
+use serde::{Deserialize, Serialize};
+
+/// Maximum number of owners with tentative units of one SKU. Further owners hold their units finally.
+pub(crate) const TENTATIVE_MAX: usize = 512;
+
+/// An owner's request for the units of one SKU.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Claim {
+    /// The order or reservation that wants the units.
+    pub owner: Owner,
+    /// The leg for this SKU.
+    pub wanted: Wanted,
+    /// The units or the place in the queue are not tentative, because the owner needs no other SKU.
+    pub is_final: bool,
+}
+
+/// A stock's reply to a try.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Grant {
+    /// The owner holds the units.
+    Held,
+    /// The owner has a place in the queue of backorders.
+    Queued,
+    /// The owner must claim the units.
+    Missed,
+    /// The owner cannot get the units, whatever happens to the tentative units of others.
+    Refused(Refusal),
+    /// The try has become a claim.
+    Waits,
+    /// Stands for a reply that is lost. No stock gives it.
+    Lost,
+}
+
+impl StockDraft<'_> {
+    pub(super) fn try_leg(&mut self, claim: Claim) -> Grant {
+        let held = self.state.open.get(&claim.owner).unwrap_or(0);
+        let Wanted { quantity, may_wait, .. } = claim.wanted;
+        // A place in the queue costs the units of a cart, and a release could not give those back.
+        let would_lose_units = !claim.is_final
+            && (1..quantity).contains(&held)
+            && self.state.admit(quantity - held, may_wait) == Admission::Wait;
+        let grant = if would_lose_units { Grant::Missed } else { self.grant_in_turn(&claim) };
+        match (grant, self.refusal_of_claim(may_wait)) {
+            (Grant::Missed, Some(refusal)) => Grant::Refused(refusal),
+            (Grant::Missed, None) if claim.is_final => {
+                self.join_line(claim);
+                Grant::Waits
+            }
+            (grant, _) => grant,
+        }
+    }
+
+    /// If the line is full, the owner's next try is refused.
+    pub(super) fn claim_leg(&mut self, claim: Claim) {
+        if self.grant_in_turn(&claim) == Grant::Missed && self.refusal_of_claim(claim.wanted.may_wait).is_none() {
+            self.join_line(claim);
+        } else {
+            self.effects.push(claim.owner.wake());
+        }
+    }
+
+    /// Holds the units or joins the queue, unless the request is contested or claims wait.
+    pub fn grant_in_turn(&mut self, claim: &Claim) -> Grant {
+        self.grant(claim, self.state.shelf.claims.is_empty())
+    }
+
+    fn grant(&mut self, Claim { owner, wanted, is_final }: &Claim, is_first: bool) -> Grant {
+        let state = self.state;
+        // An order that has taken over a cart can hold some of its units.
+        let lacking = wanted.quantity.saturating_sub(state.open.get(owner).unwrap_or(0));
+        if lacking == 0 {
+            return Grant::Held;
+        }
+        if state.waiting.get(owner).is_some() {
+            return Grant::Queued;
+        }
+        match state.admit(lacking, wanted.may_wait) {
+            Admission::Hold if is_first => {
+                if *is_final || state.shelf.tentative.len() >= TENTATIVE_MAX {
+                    self.hold(owner, wanted.quantity);
+                } else {
+                    self.hold_tentatively(owner, lacking);
+                }
+                Grant::Held
+            }
+            Admission::Wait if is_first && !state.is_contested(lacking, wanted.may_wait) => {
+                self.queue(owner, *wanted, *is_final);
+                Grant::Queued
+            }
+            Admission::Refuse(refusal) if !state.is_contested(lacking, wanted.may_wait) => Grant::Refused(refusal),
+            _ => Grant::Missed,
+        }
+    }
+
+    /// A claim can become a reservation or a backorder, so it counts towards both limits.
+    fn refusal_of_claim(&self, may_wait: bool) -> Option<Refusal> {
+        let State { open, waiting, shelf, .. } = self.state;
+        let claims = shelf.claims.len();
+        let is_full = open.len() + claims >= RESERVATIONS_MAX || waiting.len() + claims >= BACKORDERS_MAX;
+        is_full.then_some(if may_wait { Refusal::TooManyBackorders } else { Refusal::TooManyReservations })
+    }
+
+    fn join_line(&mut self, claim: Claim) {
+        if !self.state.shelf.claims.iter().any(|earlier| earlier.owner == claim.owner) {
+            self.events.push(Event::Claimed(claim));
+        }
+    }
+}
+
+/// Adds to a decision the claims that it lets the stock settle. `goes_on` is true for the command `Serve`.
+pub(super) fn settle(state: &State, decision: &mut Decision<Stock>, goes_on: bool, context: &Context<'_>) {
+    let Decision::Accept { events, effects, reply } = decision else { return };
+    let is_unchanged = events.iter().all(|event| matches!(event, Event::Claimed(_)));
+    if state.shelf.claims.is_empty() || (is_unchanged && !goes_on) {
+        return;
+    }
+    let mut state = state.clone();
+    events.iter().for_each(|event| state.apply(event));
+    for settled in 0.. {
+        let Some(claim) = state.shelf.claims.front() else { break };
+        let mut draft = StockDraft::of(&state);
+        draft.events.push(Event::ClaimSettled { owner: claim.owner.clone() });
+        if draft.grant(claim, true) == Grant::Missed {
+            break;
+        }
+        if settled == SERVE_BATCH_MAX {
+            effects.push(Effect::tell::<Stock>(context.id, &Command::Serve));
+            break;
+        }
+        effects.push(claim.owner.wake());
+        // The units of a cart become free if its order joins the queue.
+        let StockDraft { events: granted, effects: served, .. } = draft.serve(context);
+        granted.iter().for_each(|event| state.apply(event));
+        events.extend(granted);
+        effects.extend(served);
+    }
+    if let Reply::Levels(levels) | Reply::Supplied { levels, .. } | Reply::Short { levels, .. } = reply {
+        *levels = state.levels;
+    }
+}
