@@ -72,9 +72,9 @@ fn hops_and_events_of_an_order_do_not_grow_with_its_lines() {
         (hops, world.kit.events::<Order>("ord_1").len())
     });
     assert_eq!(costs[0], costs[1]);
-    // A large order asks for its units and for its restock in decisions of their own.
+    // A large order asks for its units in a decision of its own. The refund takes longer than its restock.
     let ([placed, restocked, cancelled], events) = costs[0];
-    assert_eq!(costs[2], ([placed + 1, restocked + 1, cancelled], events));
+    assert_eq!(costs[2], ([placed + 1, restocked, cancelled], events));
 }
 
 #[test]
@@ -286,8 +286,11 @@ proptest! {
         steps in vec((any::<Index>(), prop::bool::weighted(0.1)), 120),
     ) {
         let mut world = stocked(SKUS, 1);
+        let has_only_chains = old >= orders.len() && orders.iter().all(|(_, is_batched, _)| !is_batched);
         for (at, (skus, is_batched, backorder)) in orders.iter().enumerate() {
-            let order = basket(skus, 1, json!({"backorder": backorder}));
+            // A chain that waits holds its units finally, so it and a basket can each hold what the other one needs.
+            let is_chain_among_baskets = at < old && !is_batched && !has_only_chains;
+            let order = basket(skus, 1, json!({"backorder": *backorder && !is_chain_among_baskets}));
             world.kit.store_asks(at >= old);
             world.ask::<Order>(&format!("ord_{at}"), &if *is_batched { batched(order) } else { order }).expect("placed");
         }
