@@ -13,9 +13,8 @@ const ARENAS_VARIABLE: &str = "MALLOC_ARENA_MAX";
 
 /// Replaces this process by the same command with the settings. Returns if that is unnecessary or impossible.
 pub(super) fn restart_with_fixed_threshold() {
-    let uses_glibc = cfg!(all(target_env = "gnu", any(debug_assertions, not(feature = "jemalloc"))));
     let mut arguments = env::args_os();
-    if uses_glibc
+    if cfg!(target_env = "gnu")
         && env::var_os(VARIABLE).is_none()
         && let (Ok(program), Some(name)) = (env::current_exe(), arguments.next())
     {

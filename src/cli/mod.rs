@@ -67,7 +67,10 @@ use std::process::ExitCode;
 /// Parses the arguments of this process and runs the command.
 #[cfg(feature = "cli")]
 pub fn main() -> ExitCode {
-    included::program().run()
+    let mut program = included::program();
+    // src/main.rs has the same condition.
+    program.has_jemalloc = cfg!(all(feature = "jemalloc", not(debug_assertions)));
+    program.run()
 }
 
 fn run(program: Program) -> ExitCode {

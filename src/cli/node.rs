@@ -29,7 +29,8 @@ pub(super) fn run(args: &args::Node, program: Program) -> Result<(), Failure> {
     let loaded = config::load(&args.settings)?;
     let Loaded { config, sources } = loaded.clone();
     // A configuration from a pipe cannot be read again.
-    if config.node.memory_max.is_some() && args.settings.config.as_ref().is_none_or(|file| file.is_file()) {
+    let can_restart = args.settings.config.as_ref().is_none_or(|file| file.is_file());
+    if config.node.memory_max.is_some() && !program.has_jemalloc && can_restart {
         super::allocator::restart_with_fixed_threshold();
     }
     if config.node.seeds.is_empty() {

@@ -33,6 +33,8 @@ pub struct Program {
     pub(super) about: Option<String>,
     pub(super) commands: Vec<AddedCommands>,
     pub(super) examples: Examples,
+    /// Only the command `quorate` sets this. An app may have the feature `jemalloc`, but does not get that allocator.
+    pub(super) has_jemalloc: bool,
     setups: Vec<Setup>,
     registrations: Vec<Box<dyn FnOnce(Builder) -> Builder>>,
     routes: Routes,
@@ -65,6 +67,7 @@ impl Program {
             about: None,
             commands: Vec::new(),
             examples: Examples { first_steps: "", requests: |_, _| String::new(), token: "reports --role read" },
+            has_jemalloc: false,
             setups: Vec::new(),
             registrations: Vec::new(),
             routes: Routes::default(),
