@@ -1,6 +1,6 @@
 """Fills one queue of three nodes, and measures how it is read, shared between keys, retried and purged.
 
-    benches/run pgo && benches/run backlog [--tasks 200000]
+    cargo build --release && benches/run backlog [--tasks 200000]
 
 Half of the tasks have one key, and the others have none."""
 
@@ -95,7 +95,7 @@ class Backlog:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--tasks", type=int, default=200_000)
-    parser.add_argument("--binary", default="target/pgo/quorate")
+    parser.add_argument("--binary", default="target/release/quorate")
     parser.add_argument("--folder", help="for the data of the nodes")
     args = parser.parse_args()
     with ready_nodes(args.binary, ["http.drain_delay=0s"], args.folder) as nodes:

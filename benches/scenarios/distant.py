@@ -1,6 +1,6 @@
 """Compares the time of one order with and without a distant replica, at both values of `node.owner_priority`.
 
-    benches/run pgo && benches/run distant [--delay-ms 20]
+    cargo build --release && benches/run distant [--delay-ms 20]
 
 Three clusters run at once, and take turns. Each has two near nodes, which get the orders."""
 
@@ -43,7 +43,7 @@ def order_seconds(nodes: Nodes, number: int) -> float:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--binary", default="target/pgo/quorate")
+    parser.add_argument("--binary", default="target/release/quorate")
     parser.add_argument("--delay-ms", type=int, default=20, help="each way")
     parser.add_argument("--orders", type=int, default=200)
     args = parser.parse_args()

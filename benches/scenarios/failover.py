@@ -3,7 +3,7 @@
 It kills the owner with SIGKILL, again and again. A gap ends when the next write to that shard is acknowledged through
 another node. With --freeze the owner is stopped with SIGSTOP instead, and continued after that write.
 
-    benches/run pgo && benches/run failover [--kills 20] [--freeze] [--binary target/pgo/quorate]"""
+    cargo build --release && benches/run failover [--kills 20] [--freeze] [--binary target/release/quorate]"""
 import argparse, signal, statistics, time
 
 from harness.nodes import Nodes
@@ -43,7 +43,7 @@ def main():
     parser.add_argument("--kills", type=int, default=20)
     parser.add_argument("--freeze", action="store_true")
     parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="as of quorate node")
-    parser.add_argument("--binary", default="target/pgo/quorate")
+    parser.add_argument("--binary", default="target/release/quorate")
     args = parser.parse_args()
     gaps = []
     with Nodes(args.binary, args.set) as nodes:

@@ -1,6 +1,6 @@
 """Measures queries for 50 documents in two clusters with a small and a large collection.
 
-    benches/run pgo && benches/run find [--small 100000] [--large 1000000]
+    cargo build --release && benches/run find [--small 100000] [--large 1000000]
 
 The clusters take turns, because the speed of a machine varies. Each query has other values, so it reads other documents.
 The script fails if a kind of query takes more than twice as long in the large collection, by the median of the rounds."""
@@ -95,7 +95,7 @@ def main() -> None:
     parser.add_argument("--small", type=int, default=100_000)
     parser.add_argument("--large", type=int, default=1_000_000)
     parser.add_argument("--nodes", type=int, default=3)
-    parser.add_argument("--binary", default="target/pgo/quorate")
+    parser.add_argument("--binary", default="target/release/quorate")
     parser.add_argument("--folder", help="for the data of the nodes")
     args = parser.parse_args()
     clusters = []

@@ -1,6 +1,6 @@
 """Measures what clients notice of `quorate grow`: three nodes grow from 6 shards, at half of their highest order rate.
 
-    benches/run pgo && benches/run grow [--orders 1000000] [--shards 48]
+    cargo build --release && benches/run grow [--orders 1000000] [--shards 48]
 
 Needs Python 3.11, and disk space for twice the data of three nodes, in --folder. It fails if a request has failed or an
 order is missing, and then keeps the nodes' directories."""
@@ -163,7 +163,7 @@ def main() -> None:
     parser.add_argument("--share", type=float, default=0.5, help="the load, as a share of the highest rate")
     parser.add_argument("--baseline", type=int, default=30, help="seconds of load before the move")
     parser.add_argument("--move-max", type=int, default=3600, help="seconds after which the move counts as failed")
-    parser.add_argument("--binary", default="target/pgo/quorate")
+    parser.add_argument("--binary", default="target/release/quorate")
     parser.add_argument("--folder", help="for the data of the nodes")
     args = parser.parse_args()
     if min(args.orders, args.clients, args.baseline, args.move_max) < 1:

@@ -1,6 +1,6 @@
 """Compares `quorate documents import` with single PUTs from 64 clients, and measures the importer's memory.
 
-    benches/run pgo && benches/run import [--documents 1000000]
+    cargo build --release && benches/run import [--documents 1000000]
 
 The PUTs, an import of a tenth of the documents, and the whole import each get a new cluster. The script fails if the
 whole import has less than 5 times the rate of the PUTs, or more than twice the memory of the small one. It needs Linux
@@ -79,7 +79,7 @@ def main() -> None:
     parser.add_argument("--documents", type=int, default=1_000_000)
     parser.add_argument("--seconds", type=int, default=20, help="of the single PUTs")
     parser.add_argument("--nodes", type=int, default=3)
-    parser.add_argument("--binary", default="target/pgo/quorate")
+    parser.add_argument("--binary", default="target/release/quorate")
     parser.add_argument("--folder", help="for the data of the nodes")
     args = parser.parse_args()
     single_rate = single_puts(args)

@@ -1,6 +1,6 @@
 """Measures `quorate mirror`: its lag at half of the highest order rate, and its first load of many orders.
 
-    benches/run pgo && benches/run mirror [--orders 1000000]
+    cargo build --release && benches/run mirror [--orders 1000000]
 
 It needs Debian's `postgresql`. The nodes, the mirror, the server and the load share this machine."""
 
@@ -111,7 +111,7 @@ def main() -> None:
     parser.add_argument("--orders", type=int, default=1_000_000, help="at least so many for the first load")
     parser.add_argument("--seconds", type=int, default=20, help="of each load")
     parser.add_argument("--nodes", type=int, default=3)
-    parser.add_argument("--binary", default="target/pgo/quorate")
+    parser.add_argument("--binary", default="target/release/quorate")
     parser.add_argument("--folder", help="for the data; the user `postgres` must be able to enter it")
     args = parser.parse_args()
     with ready_nodes(args.binary, ["http.drain_delay=0s"], args.folder, args.nodes) as nodes:

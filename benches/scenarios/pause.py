@@ -1,6 +1,6 @@
 """Measures the pause of a move to another cluster: from `quorate hold` until the new cluster takes a write.
 
-    benches/run pgo && benches/run pause [--orders 1000000] [--shards 18]
+    cargo build --release && benches/run pause [--orders 1000000] [--shards 18]
 
 Needs disk space for the data of six nodes, in --folder."""
 
@@ -61,7 +61,7 @@ def main() -> None:
     parser.add_argument("--orders", type=int, default=1_000_000)
     parser.add_argument("--shards", type=int, default=18, help="of the new cluster; the old one has the default number")
     parser.add_argument("--clients", type=int, default=256)
-    parser.add_argument("--binary", default="target/pgo/quorate")
+    parser.add_argument("--binary", default="target/release/quorate")
     parser.add_argument("--folder", help="for the data of the nodes")
     args = parser.parse_args()
     with ready_nodes(args.binary, folder=args.folder) as old:

@@ -1,6 +1,6 @@
 """Measures the memory that sleeping workflows add to each of three nodes and to a worker.
 
-    benches/run pgo && benches/run sleeping [--workflows 100000]
+    cargo build --release && benches/run sleeping [--workflows 100000]
 
 Each workflow runs one step in a real worker, and then sleeps for a week. The first figures are taken after `--warm-up`
 workflows have run to their end. Memory is the anonymous resident memory, so it leaves out the page cache. The last
@@ -53,7 +53,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--workflows", type=int, default=100_000)
     parser.add_argument("--warm-up", type=int, default=2000, help="workflows that end before the first measurement")
-    parser.add_argument("--binary", default="target/pgo/quorate")
+    parser.add_argument("--binary", default="target/release/quorate")
     parser.add_argument("--folder", help="for the data of the nodes")
     args = parser.parse_args()
     app = PythonApp(PROGRAM)

@@ -1,6 +1,6 @@
 """Measures the delay from a step's `emit` to a reader, while many workflows stream at once on three nodes.
 
-    benches/run pgo && benches/run streams [--runs 200]
+    cargo build --release && benches/run streams [--runs 200]
 
 Each run has one step in a real worker, which emits the time `--rate` times per second. Each has a reader of server-sent
 events, and the readers are spread over the nodes. The script fails if a value is lost, repeated or out of order."""
@@ -65,7 +65,7 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=200, help="at least 2")
     parser.add_argument("--rate", type=int, default=20, help="values per second of each run")
     parser.add_argument("--seconds", type=int, default=20)
-    parser.add_argument("--binary", default="target/pgo/quorate")
+    parser.add_argument("--binary", default="target/release/quorate")
     parser.add_argument("--folder", help="for the data of the nodes")
     args = parser.parse_args()
     if args.runs < 2 or args.rate < 1 or args.seconds < 1:

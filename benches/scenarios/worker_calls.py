@@ -1,6 +1,6 @@
 """Counts the messages and system calls of a Python worker for one task, one workflow and one step. Needs strace.
 
-    benches/run pgo && benches/run worker_calls [--clients 64]
+    cargo build --release && benches/run worker_calls [--clients 64]
 
 The counts are sums over the worker's supervisor and its child process."""
 
@@ -72,7 +72,7 @@ def show(row: str, calls: Counter[str], count: int) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--binary", default="target/pgo/quorate")
+    parser.add_argument("--binary", default="target/release/quorate")
     parser.add_argument("--clients", type=int, default=1, help="operations at a time")
     parser.add_argument("--count", type=int, default=500, help="operations of each kind")
     args = parser.parse_args()

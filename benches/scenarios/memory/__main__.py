@@ -107,7 +107,7 @@ async def worst_requests(node: Popen[bytes], port: int, args: argparse.Namespace
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--binary", default="target/pgo/quorate")
+    parser.add_argument("--binary", default="target/release/quorate")
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--clients", type=int, default=16)
     parser.add_argument("--documents", type=int, default=1000)

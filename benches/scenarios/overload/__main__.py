@@ -78,7 +78,7 @@ def arguments() -> argparse.Namespace:
         prog="benches/run overload", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     add = parser.add_argument
-    add("--binary", type=Path, default=ROOT / "target/pgo/quorate")
+    add("--binary", type=Path, default=ROOT / "target/release/quorate")
     add("--generator", type=Path, metavar="BINARY", help="runs quorate bench, if --binary is too old for that")
     add("--only", type=lambda text: text.split(","), default="orders,tasks,documents", help=f"of: {','.join(LOADS)}")
     add("--factors", type=numbers, default="0.5,1,1.3,2,5", help="multiples of the capacity; default: %(default)s")

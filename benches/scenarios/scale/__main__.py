@@ -1,6 +1,6 @@
 """Runs clusters of several sizes on this machine, and writes table.md, figures.json and chart.svg.
 
-    benches/run pgo && benches/run scale
+    cargo build --release && benches/run scale
 
 benches/README.md explains the columns."""
 
@@ -64,7 +64,7 @@ def arguments() -> argparse.Namespace:
     args = parser.parse_args()
     if args.join and args.shapes:
         parser.error("--join measures nothing, so it takes no shapes")
-    args.binary = args.binary or [ROOT / "target/pgo/quorate"]
+    args.binary = args.binary or [ROOT / "target/release/quorate"]
     if missing := [file for file in args.join or args.binary if not file.is_file()]:
         parser.error(f"{missing[0]} does not exist")
     if unknown := set(args.only) - set(PARTS):

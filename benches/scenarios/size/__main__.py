@@ -1,6 +1,6 @@
 """Compares the costs of a cluster with 2 million orders and 2 GB of documents with those at a tenth of both.
 
-    benches/run pgo && benches/run size [--orders 2000000] [--megabytes 2000] [--binary target/pgo/quorate]
+    cargo build --release && benches/run size [--orders 2000000] [--megabytes 2000] [--binary target/release/quorate]
 
 Each size gets three new nodes. They store the documents and the orders, replace a node, overwrite the documents, rest,
 take a backup, and move to twice the shards. Three more nodes then restore the backup. A step that fails does not end
@@ -26,7 +26,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--memory-mib", type=int, default=512, help="node.memory_max")
     parser.add_argument("--idle-seconds", type=float, default=30)
     parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a setting of the nodes")
-    parser.add_argument("--binary", type=Path, default="target/pgo/quorate")
+    parser.add_argument("--binary", type=Path, default="target/release/quorate")
     parser.add_argument("--folder", help="for the data of the nodes, and the backup")
     args = parser.parse_args()
     if min(args.orders // 10, args.megabytes, args.overwrites, args.idle_seconds) <= 0:
