@@ -13,10 +13,10 @@ FROM rust:1.100-slim-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends make
 WORKDIR /src
 COPY . .
-RUN cargo build --profile dist --features jemalloc --locked --bin quorate
+RUN cargo build --release --locked --bin quorate
 
 FROM scratch AS compiled
-COPY --from=build /src/target/dist/quorate /
+COPY --from=build /src/target/release/quorate /
 
 FROM scratch AS ready
 COPY quorate /

@@ -1,6 +1,7 @@
 """The allocations of three real nodes for one confirmed order. Needs `cc`, glibc, and a build without jemalloc.
 
-benches/run allocations BINARY [--seconds 20] [--clients 256]
+cargo build --release --no-default-features --features cli
+benches/run allocations target/release/quorate [--seconds 20] [--clients 256]
 """
 
 import argparse
@@ -26,7 +27,7 @@ def totals(files: list[Path]) -> list[int]:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("binary", type=Path)
     parser.add_argument("--seconds", type=int, default=20)
     parser.add_argument("--clients", type=int, default=256)
@@ -35,7 +36,7 @@ def main() -> None:
     if not binary.is_file():
         parser.error(f"{binary} does not exist")
     if b"<jemalloc>" in binary.read_bytes():
-        sys.exit("error: this build has jemalloc, whose allocations cannot be counted; build it without that feature")
+        sys.exit("error: this build has jemalloc, whose allocations cannot be counted; --help shows another build")
     with tempfile.TemporaryDirectory() as folder, Nodes(binary, ["http.drain_delay=0s"], folder) as nodes:
         library = f"{folder}/allocations.so"
         subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", library, COUNTER], check=True)

@@ -79,7 +79,7 @@ def find_profdata() -> str:
 def build(flag: str) -> Path:
     # With --target, build scripts and macros do not get the flag, and are compiled only once.
     host: str = output("rustc", "--print", "host-tuple").strip()
-    command = ["cargo", "build", "--locked", "--profile", "dist", "--features", "jemalloc", "--bin", "quorate"]
+    command = ["cargo", "build", "--locked", "--profile", "dist", "--bin", "quorate"]
     command += ["--target", host, "--target-dir", "target"]
     subprocess.run(command, cwd=ROOT, env={**os.environ, "CARGO_ENCODED_RUSTFLAGS": flag}, check=True)
     return ROOT / "target" / host / "dist/quorate"

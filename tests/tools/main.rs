@@ -1,4 +1,4 @@
-//! Tests that need other programs than Rust, a C compiler and a shell. `programs.rs` lists them.
+//! Tests that need other programs than Rust, a C compiler, `make` and a shell. `programs.rs` lists them.
 //!
 //! `cargo test` leaves these tests out; `cargo test --test tools` runs them, and so does CI. A test fails if its program
 //! is missing.
