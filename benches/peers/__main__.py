@@ -2,6 +2,7 @@
 
     benches/run pgo && benches/run peers [--seconds 10] [--rounds 3]
     benches/run peers --summary --seconds 5 --rounds 5
+    benches/run peers --summary --only orders --seconds 5 --rounds 3
     benches/run peers --only orders,reads --against postgres --clients 1,64
 
 Installs what the selected rows need from Debian, PyPI and npm. Everything it starts listens on loopback and ends with
@@ -19,21 +20,24 @@ from pathlib import Path
 
 import etcd
 import postgres
+import postgres_api
 import python_stack
 import quorate
 import report
 import restate
 import workflows
-from common import HERE, Load
+from common import AT_HALF, HERE, Load
 from harness.processes import output
 from rows import DETAILS, SUMMARY, Row
 from support.venvs import environment
 from support import ROOT
 
-PARTS = ["orders", "reads", "writes", "tasks", "workflows"]
+TOPICS = ["orders", "latency", "reads", "writes", "tasks", "workflows"]
 # The names for --against, and the systems that each one selects.
 PEERS = {
     "postgres": [postgres.ONE, postgres.TWO],
+    "postgres-lists": [postgres.LISTS],
+    "fastapi": [postgres_api.SYSTEM],
     "celery": ["FastAPI + Celery", "Celery + Redis"],
     "restate": ["Restate", workflows.RESTATE],
     "dbos": [workflows.DBOS],
@@ -43,6 +47,8 @@ PEERS = {
 PACKAGES = {
     postgres.ONE: {"pgbench": "postgresql"},
     postgres.TWO: {"pgbench": "postgresql"},
+    postgres.LISTS: {"pgbench": "postgresql"},
+    postgres_api.SYSTEM: {"pgbench": "postgresql", "wrk": "wrk"},
     "FastAPI + Celery": {"pgbench": "postgresql", "redis-server": "redis-server", "wrk": "wrk"},
     "Celery + Redis": {"redis-server": "redis-server"},
     "Restate": {"npm": "npm", "wrk": "wrk"},
@@ -57,7 +63,7 @@ def main() -> None:
     parser.add_argument("--summary", action="store_true", help="the main rows: best rates, one shard, and latency at half rate")
     parser.add_argument("--seconds", type=int, default=10, help="length of each measurement; one order at a time gets half")
     parser.add_argument("--rounds", type=int, default=1, help="the table has the medians, and the range of each ratio")
-    parser.add_argument("--only", **some_of(PARTS))
+    parser.add_argument("--only", **some_of(TOPICS))
     parser.add_argument("--against", **some_of([*PEERS, "none"]))
     parser.add_argument("--clients", **some_of(["1", "64", "256"]))
     parser.add_argument("--binary", type=Path, default=ROOT / "target/pgo/quorate")
@@ -75,6 +81,8 @@ def main() -> None:
         ("orders", "quorate"): lambda loads: quorate.orders(at, binary, seconds, loads),
         ("orders", postgres.TWO): lambda loads: postgres.orders(at, seconds, postgres.TWO, loads),
         ("orders", quorate.ONE_SHARD): lambda loads: quorate.orders(at, binary, seconds, loads, quorate.ONE_SHARD),
+        ("orders", postgres_api.SYSTEM): lambda loads: postgres_api.orders(at, python, seconds, loads),
+        ("orders", postgres.LISTS): lambda loads: postgres.orders(at, seconds, postgres.LISTS, loads),
         ("orders", postgres.ONE): lambda loads: postgres.orders(at, seconds, postgres.ONE, loads),
         ("orders", "FastAPI + Celery"): lambda _: python_stack.orders(at, python, seconds),
         ("orders", "Restate"): lambda _: restate.orders(at, folder / "restate", seconds),
@@ -119,7 +127,7 @@ def selected_rows(args: argparse.Namespace) -> list[Row]:
     for row in SUMMARY if args.summary else DETAILS:
         clients = tuple(count for count in row.ours.clients if str(count) in args.clients)
         is_against = not systems or row.theirs is None or row.theirs.system in systems
-        if clients and is_against and row.part in args.only:
+        if clients and is_against and row.topic in args.only:
             rows.append(Row(row.part, row.what, row.ours._replace(clients=clients), row.theirs if systems else None))
     return list(dict.fromkeys(rows))
 
@@ -143,9 +151,10 @@ def some_of(names: list[str]) -> dict:
 
 
 def loads_of(rows: list[Row], part: str, system: str) -> list[Load]:
-    """The loads that the rows need of one system."""
+    """The loads that the rows need of one system. A paced load also needs the closed loop that gives its rate."""
     sides = [side for row in rows if row.part == part for side in row.sides() if side.system == system]
-    return sorted({(side.work, clients) for side in sides for clients in side.clients})
+    loads = {(side.work, clients) for side in sides for clients in side.clients}
+    return sorted(loads | {(work.removesuffix(AT_HALF), clients) for work, clients in loads})
 
 
 def install(folder: Path, rows: list[Row]) -> Path:

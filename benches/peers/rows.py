@@ -3,7 +3,8 @@
 from typing import NamedTuple
 
 from common import AT_HALF
-from postgres import ONE, TWO
+from postgres import LISTS, ONE, TWO
+from postgres_api import SYSTEM as API
 from quorate import DEFAULT, ONE_SHARD
 from workflows import DBOS, RESTATE
 
@@ -28,6 +29,11 @@ class Row(NamedTuple):
     ours: Side
     theirs: Side | None = None
 
+    @property
+    def topic(self) -> str:
+        """The row's name for `--only`."""
+        return "latency" if self.ours.work.endswith(AT_HALF) else self.part
+
     def sides(self) -> list[Side]:
         return [self.ours, self.theirs] if self.theirs else [self.ours]
 
@@ -41,12 +47,24 @@ def orders(what: str, work: str, our_clients: int, system: str, their_clients: i
     return Row("orders", what, Side(DEFAULT, work, (our_clients,)), Side(system, work, (their_clients,)))
 
 
+# PostgreSQL with more of the work that Quorate does.
+FULLER = [
+    versus("orders", what, work, system, *clients)
+    for system in (API, LISTS)
+    for what, work, clients in (
+        ("confirmed orders", "checkout", BEST),
+        ("one order at a time", "checkout", (1,)),
+        ("baskets of three SKUs", "basket", BEST),
+    )
+]
+
 SUMMARY = [
     versus("orders", "confirmed orders", "checkout", TWO, *BEST),
     versus("orders", "confirmed orders, one shard", "checkout", TWO, *BEST, ours=ONE_SHARD),
     versus("orders", "one order at a time", "checkout", TWO, 1),
     versus("orders", "one order at a time, one shard", "checkout", TWO, 1, ours=ONE_SHARD),
     versus("orders", "baskets of three SKUs", "basket", TWO, *BEST),
+    *FULLER,
     versus("writes", "durable writes of 300 random bytes", "write", "etcd", *BEST),
     versus("tasks", "tasks done", "task", CELERY, 64),
     versus("workflows", "workflows of three steps", "workflow", RESTATE, 64),
@@ -62,6 +80,7 @@ DETAILS = [
     ),
     *(orders("one order at a time", "checkout", 1, system, 1) for system in (TWO, ONE)),
     *(orders("baskets of three SKUs", "basket", clients, TWO, clients) for clients in BEST),
+    *FULLER,
     orders("orders of one SKU", "hot-sku", 256, ONE, 64),
     orders("accepted orders", "place", 64, FASTAPI, 64),
     orders("confirmed orders", "checkout", 256, FASTAPI, 64),

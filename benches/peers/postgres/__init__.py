@@ -13,6 +13,10 @@ from harness.processes import Servers, output
 from harness.waiting import retry_until
 
 ONE, TWO = "PostgreSQL, one transaction", "PostgreSQL, two transactions"
+LISTS = "PostgreSQL, lists and history"
+# The files that each system adds to schema.sql.
+SCHEMAS = {ONE: [], TWO: ["two_transactions.sql", "baskets.sql"]}
+SCHEMAS[LISTS] = [*SCHEMAS[TWO], "lists_and_history.sql"]
 PRIMARY, REPLICA = 15432, 15433
 CONNECTIONS_PER_SECOND = 256
 SETTINGS = ["shared_buffers=1GB", "max_wal_size=8GB", "checkpoint_timeout=15min", "max_connections=300"]
@@ -53,14 +57,25 @@ def load_schema(*additions: str) -> None:
 
 
 def orders(folder: Path, seconds: int, system: str, loads: list[Load]) -> Iterator[Figure]:
-    """`system` is ONE or TWO. The orders of one load stay for the next, as they do in Quorate."""
+    """`system` is ONE, TWO or LISTS. The orders of one load stay for the next, as they do in Quorate."""
     with running(folder, replicated=True):
-        load_schema(*(["two_transactions.sql", "baskets.sql"] if system == TWO else []))
+        load_schema(*SCHEMAS[system])
         yield from order_loads(loads, seconds, partial(bench, folder, system))
+        if system == LISTS:
+            check_history()
+
+
+def check_history() -> None:
+    """pgbench ends each order that it begins."""
+    counts = "SELECT (SELECT count(*) FROM orders WHERE status = 'CONFIRMED'), (SELECT count(*) FROM order_events)"
+    confirmed, events = map(int, sql(PRIMARY, "-c", counts).split("|"))
+    if events != 5 * confirmed:
+        raise RuntimeError(f"{LISTS}: {confirmed} confirmed orders have {events} rows of history")
 
 
 def bench(folder: Path, system: str, work: str, clients: int, seconds: int, rate: int) -> Figure:
-    script = "open_and_settle_basket.sql" if work == "basket" else {ONE: "place.sql", TWO: "open_and_settle.sql"}[system]
+    single = "place.sql" if system == ONE else "open_and_settle.sql"
+    script = "open_and_settle_basket.sql" if work == "basket" else single
     skus = 1 if work == "hot-sku" else 1000
     # pgbench's time includes the opening of its connections.
     length = clients // CONNECTIONS_PER_SECOND + WARMUP_SECONDS + seconds

@@ -13,7 +13,8 @@ from harness.waiting import retry_until
 URL = "http://127.0.0.1:18000"
 REDIS = 16392
 ORDER = (
-    '{"customer":"c","items":[{"sku":"SKU","qty":1,"unit_price":"21.00"}],"payment":{"method":"card","token":"KEY"}}'
+    '{"customer":"c","items":[{"sku":"SKU-<1-1000>","qty":1,"unit_price":"21.00"}],'
+    '"payment":{"method":"card","token":"KEY"}}'
 )
 CONFIRMED = """SELECT count(*), extract(epoch FROM max(updated_at) - min(created_at)),
   1000 * percentile_cont(0.5) WITHIN GROUP (ORDER BY extract(epoch FROM updated_at - created_at)),

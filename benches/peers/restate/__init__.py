@@ -10,7 +10,7 @@ from harness.waiting import retry_until
 
 INGRESS, ADMIN, SERVICE = 18081, 19070, 19080
 URL = f"http://127.0.0.1:{INGRESS}"
-ORDER = '{"items":[{"sku":"SKU","qty":1}],"payment":{"method":"card"}}'
+ORDER = '{"items":[{"sku":"SKU-1","qty":1}],"payment":{"method":"card"}}'
 
 
 def install(folder: Path) -> None:
@@ -61,8 +61,7 @@ def orders(folder: Path, tools: Path, seconds: int) -> list[Figure]:
                 URL,
                 HERE / "load.lua",
                 PATH_="/order/KEY/place",
-                BODY=ORDER,
-                SKUS=skus,
+                BODY=ORDER.replace("SKU-1", f"SKU-<1-{skus}>"),
             )
             for work, clients, skus in (("checkout", 1, "1000"), ("checkout", 64, "1000"), ("hot-sku", 64, "1"))
         ]
