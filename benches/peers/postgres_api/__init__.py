@@ -41,7 +41,10 @@ def start_api(servers: Servers, python: Path) -> str:
 def bench(api: str, work: str, clients: int, seconds: int, rate: int) -> Figure:
     assert not rate, "wrk cannot pace its requests"
     request = {"PATH_": "/orders", "BODY": body(work), "EXPECT": '"status":"confirmed"'}
-    load = partial(wrk, SYSTEM, work, clients, url=api, script=HERE / "load.lua", **request)
+
+    def load(length: int) -> Figure:
+        return wrk(SYSTEM, work, clients, length, api, HERE / "load.lua", **request)
+
     load(WARMUP_SECONDS)
     confirmed = "orders WHERE status = 'CONFIRMED'"
     before = count(confirmed)

@@ -73,7 +73,11 @@ async def place(order: NewOrder) -> Order:
             units = [item.quantity for item in order.items]
             prices = [item.unit_price for item in order.items]
             # The function makes its texts from these numbers.
-            contact = int(order.customer_id.removeprefix("cus_")), int(address.line1.split()[0]), int(address.postal_code)
+            contact = (
+                int(order.customer_id.removeprefix("cus_")),
+                int(address.line1.split()[0]),
+                int(address.postal_code),
+            )
             opening = "SELECT open_basket($1, $2, $3, $4, $5, $6)"
             order_id = await connection.fetchval(opening, skus, units, prices, *contact)
             await connection.execute("SELECT settle_basket($1, $2, $3)", order_id, skus, units)
