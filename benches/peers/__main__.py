@@ -1,6 +1,6 @@
 """Runs Quorate and other systems in turn on this machine, and writes a table of ratios and a chart.
 
-    benches/run pgo && benches/run peers [--seconds 10] [--rounds 3]
+    cargo build --release && benches/run peers [--seconds 10] [--rounds 3]
     benches/run peers --summary --seconds 5 --rounds 5
     benches/run peers --summary --only orders --seconds 5 --rounds 3
     benches/run peers --only orders,reads --against postgres --clients 1,64
@@ -66,7 +66,7 @@ def main() -> None:
     parser.add_argument("--only", **some_of(TOPICS))
     parser.add_argument("--against", **some_of([*PEERS, "none"]))
     parser.add_argument("--clients", **some_of(["1", "64", "256"]))
-    parser.add_argument("--binary", type=Path, default=ROOT / "target/pgo/quorate")
+    parser.add_argument("--binary", type=Path, default=ROOT / "target/release/quorate")
     parser.add_argument("--folder", type=Path, default=ROOT / "target/peers")
     args = parser.parse_args()
     folder, binary, seconds = args.folder.resolve(), args.binary.resolve(), args.seconds
