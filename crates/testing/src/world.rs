@@ -56,9 +56,7 @@ pub struct World {
     handlers: BTreeMap<String, tasks::Handler>,
     tasks_queued: u64,
     stores_asks: bool,
-    /// By their number.
-    gatherings: BTreeMap<u64, asks::Gathering>,
-    gatherings_begun: u64,
+    gatherings: asks::Gatherings,
     /// Oldest first.
     messages: Vec<Message>,
     timers: Vec<Message>,
@@ -87,8 +85,7 @@ impl World {
             handlers: BTreeMap::new(),
             tasks_queued: 0,
             stores_asks: true,
-            gatherings: BTreeMap::new(),
-            gatherings_begun: 0,
+            gatherings: asks::Gatherings::default(),
             messages: Vec::new(),
             timers: Vec::new(),
             dead_letters: Vec::new(),

@@ -17,6 +17,7 @@ impl From<Command> for Input {
             }
             Command::AskStocks => Self::Notice(Notice::AskStocks),
             Command::StocksTried(grants) => Self::Notice(Notice::StocksTried(grants)),
+            Command::UndoStock => Self::Notice(Notice::UndoStock),
             Command::RestockReturn { return_id } => Self::Notice(Notice::RestockReturn { return_id }),
             Command::LinesQueued { legs } => Self::Notice(Notice::LinesQueued { legs }),
             Command::Cancel { reason } => {

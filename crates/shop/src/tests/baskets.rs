@@ -107,6 +107,7 @@ fn each_decision_of_the_largest_order_fits_into_a_log_entry() {
         Command::StocksTried(vec![stock::Grant::Held; LINES_MAX]),
         Command::PaymentCaptured,
         command("cancel", json!({})),
+        Command::UndoStock,
     ] {
         let Decision::Accept { events, effects, reply } = Order::decide(&state, request, &context) else {
             panic!("rejected")

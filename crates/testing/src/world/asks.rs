@@ -1,11 +1,18 @@
-//! Sends asks, gathers their outcomes, and queues the command that brings them to the sender.
+//! Gathers the outcomes of asks.
 
-use super::World;
-use crate::message::{AskId, Content, Message};
+use crate::message::{AskId, Content};
 use quorate_entity::{AskOutcome, Asks, EntityKey, Replies};
+use std::collections::BTreeMap;
 
-/// The asks of one effect. A world keeps them until their sender has decided on the replies.
-pub(super) struct Gathering {
+/// A world keeps the asks of each effect until their sender has decided on the replies.
+#[derive(Default)]
+pub(super) struct Gatherings {
+    /// By their number.
+    open: BTreeMap<u64, Gathering>,
+    begun: u64,
+}
+
+struct Gathering {
     sender: EntityKey,
     tag: String,
     entity_type: String,
@@ -15,71 +22,42 @@ pub(super) struct Gathering {
     outcomes: Vec<Option<AskOutcome>>,
 }
 
-impl World {
-    /// With `false`, entities decide as in a cluster with a member that cannot store asks. An ask then fails the test.
-    #[doc(hidden)]
-    pub fn store_asks(&mut self, stores_asks: bool) {
-        self.stores_asks = stores_asks;
-    }
-
-    pub(super) fn queue_asks(&mut self, sender: &EntityKey, asks: Asks, chain: u32) {
-        let Asks { tag, entity_type, commands } = asks;
-        self.gatherings_begun += 1;
-        let gathering = self.gatherings_begun;
-        let outcomes = vec![None; commands.len()];
-        for (index, (id, command)) in commands.into_iter().enumerate() {
-            let to = self.require(EntityKey::new(entity_type.as_str(), id));
-            let ask = Content::Ask { to, command, tag: tag.clone(), id: AskId { gathering, index } };
-            let due_ms = self.arrival_ms();
-            self.messages.push(Message::new(sender, ask, due_ms, chain));
-        }
-        self.gatherings.insert(gathering, Gathering { sender: sender.clone(), tag, entity_type, chain, outcomes });
-        self.queue_replies_if_complete(gathering);
+impl Gatherings {
+    /// Returns the number of the new gathering.
+    pub fn begin(&mut self, sender: &EntityKey, asks: &Asks, chain: u32) -> u64 {
+        let (sender, tag, entity_type) = (sender.clone(), asks.tag.clone(), asks.entity_type.clone());
+        let outcomes = vec![None; asks.commands.len()];
+        self.begun += 1;
+        self.open.insert(self.begun, Gathering { sender, tag, entity_type, chain, outcomes });
+        self.begun
     }
 
     /// True for a copy of an ask that has its outcome, and for a copy of replies that their receiver has decided.
-    pub(super) fn is_repeat(&self, message: &Message) -> bool {
-        match &message.content {
+    pub fn is_repeat(&self, content: &Content) -> bool {
+        match content {
             Content::Ask { id, .. } => {
-                self.gatherings.get(&id.gathering).is_none_or(|gathering| gathering.outcomes[id.index].is_some())
+                self.open.get(&id.gathering).is_none_or(|open| open.outcomes[id.index].is_some())
             }
-            Content::Replies { gathering, .. } => !self.gatherings.contains_key(gathering),
+            Content::Replies { gathering, .. } => !self.open.contains_key(gathering),
             Content::Tell { .. } | Content::Timer { .. } | Content::Task(_) | Content::Outcome { .. } => false,
         }
     }
 
-    /// Records the outcome of an ask, unless it has one.
-    pub(super) fn end_ask(&mut self, id: AskId, outcome: AskOutcome) {
-        if let Some(gathering) = self.gatherings.get_mut(&id.gathering)
-            && let open @ None = &mut gathering.outcomes[id.index]
-        {
-            *open = Some(outcome);
-            self.queue_replies_if_complete(id.gathering);
-        }
+    /// Records the outcome of an ask. Returns `false` if it has one already.
+    pub fn fill(&mut self, id: AskId, outcome: AskOutcome) -> bool {
+        let empty = self.open.get_mut(&id.gathering).map(|open| &mut open.outcomes[id.index]);
+        empty.filter(|known| known.is_none()).map(|empty| *empty = Some(outcome)).is_some()
     }
 
-    fn queue_replies_if_complete(&mut self, number: u64) {
-        let gathering = &self.gatherings[&number];
-        if gathering.outcomes.contains(&None) {
-            return;
-        }
-        let sender = gathering.sender.clone();
-        let tag = gathering.tag.clone();
-        let outcomes = gathering.outcomes.iter().flatten().cloned().collect();
-        let replies = Replies { tag: tag.clone(), entity_type: gathering.entity_type.clone(), outcomes };
-        let entity_type = self.registry.entity_type(&sender.entity_type).expect("the sender has decided a command");
-        // The replies to a built-in type begin a new chain, as in a cluster.
-        let chain = if entity_type.is_built_in() { 0 } else { gathering.chain };
-        match self.require(entity_type.replied(replies)) {
-            Some(command) => {
-                let due_ms = self.arrival_ms();
-                let replies = Content::Replies { tag, command, gathering: number };
-                self.messages.push(Message::new(&sender, replies, due_ms, chain));
-            }
-            None => {
-                self.gatherings.remove(&number);
-                self.note(format!("`replied` of {sender} drops the replies to `{tag}`"));
-            }
-        }
+    /// The sender, its replies and the length of their chain, once every ask has its outcome.
+    pub fn replies(&self, number: u64) -> Option<(EntityKey, Replies, u32)> {
+        let open = self.open.get(&number).filter(|open| !open.outcomes.contains(&None))?;
+        let outcomes = open.outcomes.iter().flatten().cloned().collect();
+        let replies = Replies { tag: open.tag.clone(), entity_type: open.entity_type.clone(), outcomes };
+        Some((open.sender.clone(), replies, open.chain))
+    }
+
+    pub fn end(&mut self, number: u64) {
+        self.open.remove(&number);
     }
 }

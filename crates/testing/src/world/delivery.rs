@@ -3,9 +3,9 @@
 use super::{World, millis};
 use crate::{
     entities::{Handled, Input, Problem},
-    message::{Content, DeadLetter, Message},
+    message::{AskId, Content, DeadLetter, Message},
 };
-use quorate_entity::{AskOutcome, Effect, EntityKey, TimedTask, Versioned};
+use quorate_entity::{AskOutcome, Asks, Effect, EntityKey, TimedTask, Versioned};
 use quorate_runtime::cluster::Unavailable;
 use rand::RngExt;
 
@@ -68,7 +68,7 @@ impl World {
                 self.end_ask(id, AskOutcome::Lost);
             }
             if let Content::Replies { gathering, .. } = message.content {
-                self.gatherings.remove(&gathering);
+                self.gatherings.end(gathering);
             }
             let entity_type = self.registry.entity_type(&message.sender.entity_type);
             let (Some(task), Some(entity_type)) = (message.task(), entity_type) else { continue };
@@ -79,10 +79,16 @@ impl World {
         }
     }
 
+    /// With `false`, entities decide as in a cluster with a member that cannot store asks. An ask then fails the test.
+    #[doc(hidden)]
+    pub fn store_asks(&mut self, stores_asks: bool) {
+        self.stores_asks = stores_asks;
+    }
+
     /// `place` is the position among the messages to which a refused one returns.
     pub(super) fn carry_out(&mut self, message: Message, place: usize) {
         let Some(command) = message.encoded_command() else { return self.attempt(message) };
-        if self.is_repeat(&message) {
+        if self.gatherings.is_repeat(&message.content) {
             return self.begin(format!("{}: a repeat, which is not decided again", message.label()));
         }
         if message.chain > self.options.chain_max {
@@ -169,7 +175,7 @@ impl World {
             self.rejections.push(format!("{}: {reason}", message.label()));
         }
         if let Content::Replies { gathering, .. } = message.content {
-            self.gatherings.remove(&gathering);
+            self.gatherings.end(gathering);
         }
         if let Content::Outcome { error: Some(error), .. } = &message.content {
             let error = error.clone();
@@ -206,6 +212,40 @@ impl World {
             }
             // They change the entity itself.
             Effect::Erase | Effect::ForgetHistory | Effect::StartVersion(_) | Effect::JoinEvents => {}
+        }
+    }
+
+    fn queue_asks(&mut self, sender: &EntityKey, asks: Asks, chain: u32) {
+        let gathering = self.gatherings.begin(sender, &asks, chain);
+        for (index, (id, command)) in asks.commands.into_iter().enumerate() {
+            let to = self.require(EntityKey::new(asks.entity_type.as_str(), id));
+            let ask = Content::Ask { to, command, tag: asks.tag.clone(), id: AskId { gathering, index } };
+            let due_ms = self.arrival_ms();
+            self.messages.push(Message::new(sender, ask, due_ms, chain));
+        }
+        self.queue_replies_if_complete(gathering);
+    }
+
+    fn end_ask(&mut self, id: AskId, outcome: AskOutcome) {
+        if self.gatherings.fill(id, outcome) {
+            self.queue_replies_if_complete(id.gathering);
+        }
+    }
+
+    fn queue_replies_if_complete(&mut self, gathering: u64) {
+        let Some((sender, replies, chain)) = self.gatherings.replies(gathering) else { return };
+        let entity_type = self.registry.entity_type(&sender.entity_type).expect("the sender has decided a command");
+        // The replies to a built-in type begin a new chain, as in a cluster.
+        let (tag, chain) = (replies.tag.clone(), if entity_type.is_built_in() { 0 } else { chain });
+        match self.require(entity_type.replied(replies)) {
+            Some(command) => {
+                let due_ms = self.arrival_ms();
+                self.messages.push(Message::new(&sender, Content::Replies { tag, command, gathering }, due_ms, chain));
+            }
+            None => {
+                self.gatherings.end(gathering);
+                self.note(format!("`replied` of {sender} drops the replies to `{tag}`"));
+            }
         }
     }
 

@@ -238,6 +238,8 @@ pub enum Command {
         /// The id of the return or cancellation.
         return_id: String,
     },
+    /// From a large order itself: give all its units back, as its last decision has announced.
+    UndoStock,
 }
 
 /// The choices of a return.

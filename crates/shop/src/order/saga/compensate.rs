@@ -90,12 +90,19 @@ fn give_stock_back(saga: &mut Saga) {
     if legs.is_empty() {
         return saga.emit(Fact::StockUndone);
     }
-    let is_corrected = has_corrected_shelves(saga.state());
-    if is_corrected {
-        let items: Vec<_> = legs.iter().map(|(leg, _)| leg.clone()).collect();
+    if has_corrected_shelves(saga.state()) {
+        let items: Vec<_> = legs.into_iter().map(|(leg, _)| leg).collect();
         fulfill::clear_shelves(saga, &saga.next_return_id(), &items);
     }
     saga.emit(Fact::UndoStarted);
+    undo_stock(saga);
+}
+
+pub(super) fn undo_stock(saga: &mut Saga) {
+    if saga.state().stock != StockTrack::Undoing {
+        return;
+    }
+    let (legs, is_corrected) = (legs_to_undo(saga.state()), has_corrected_shelves(saga.state()));
     let steps = legs.iter().map(|&(Leg { ref sku, quantity }, is_committed)| {
         (sku, if is_corrected { Step::UndoCleared { quantity } } else { Step::Undo { quantity, is_committed } })
     });

@@ -61,6 +61,7 @@ pub(crate) enum Notice {
     Stock(Answer),
     AskStocks,
     StocksTried(Vec<Grant>),
+    UndoStock,
     RestockReturn {
         return_id: String,
     },

@@ -33,8 +33,8 @@ use quorate_entity::{
     Codec, Context, Decision, Effect, Entity, Replies, Row,
 };
 
-/// Maximum number of stocks that the decision on a client's request asks for units or restocks. That decision also stores
-/// the order as its reply, and more asks might not fit into its log entry.
+/// Maximum number of stocks that the decision on a client's request asks. That decision also stores the order as its reply,
+/// and more asks might not fit into its log entry.
 const REQUEST_ASKS_MAX: usize = 100;
 
 /// The entity; its id is `ord_…`.
@@ -118,12 +118,12 @@ pub(crate) fn decide(state: &OrderState, command: Command, context: &Context<'_>
     saga.accept(is_request)
 }
 
-/// Leaves the asks to a decision of their own. Those of an undo always fit, because its events are small.
+/// Leaves the asks to a decision of their own.
 fn postpone_many_asks(effect: &mut Effect, id: &str) {
     let command = match effect {
         Effect::Ask(asks) if asks.commands.len() > REQUEST_ASKS_MAX => match asks.tag.as_str() {
             basket::TRY => Command::AskStocks,
-            basket::UNDO => return,
+            basket::UNDO => Command::UndoStock,
             return_id => Command::RestockReturn { return_id: return_id.to_owned() },
         },
         _ => return,
@@ -173,6 +173,7 @@ fn take_notice(saga: &mut Saga, notice: Notice) {
         Notice::Stock(answer) => reserve::stock_answered(saga, answer),
         Notice::AskStocks => reserve::ask_stocks(saga),
         Notice::StocksTried(grants) => reserve::stocks_tried(saga, &grants),
+        Notice::UndoStock => compensate::undo_stock(saga),
         Notice::RestockReturn { return_id } => returns::restock_return(saga, &return_id),
         Notice::LinesQueued { legs } => reserve::lines_queued(saga, &legs),
         Notice::ReservationNotHeld { detail } => reserve::reservation_not_held(saga, detail),
