@@ -61,7 +61,8 @@ impl Published for Stock {
             stock::Event::ReservedTentatively { owner, quantity } => {
                 parts(&stock::Event::Reserved { owner: owner.clone(), quantity: *quantity })
             }
-            stock::Event::BackorderedTentatively { owner, quantity, done } => {
+            stock::Event::BackorderedTentatively { owner, quantity, done }
+            | stock::Event::BackorderedShared { owner, quantity, done } => {
                 parts(&stock::Event::Backordered { owner: owner.clone(), quantity: *quantity, done: *done })
             }
             // Claims change no level.

@@ -64,7 +64,7 @@ impl ReservationDecider<'_> {
             (quantity > 0).then(|| Leg { sku: leg.sku.clone(), quantity })
         };
         let legs = state.change.as_ref()?.wanted.as_ref()?.iter().filter_map(further).collect();
-        Some(Basket { owner: Owner::addition(self.context.id), legs, may_wait: false })
+        Some(Basket { owner: Owner::addition(self.context.id), legs, may_wait: false, is_exclusive: false })
     }
 
     /// Decides the change. Late and repeated answers change nothing.

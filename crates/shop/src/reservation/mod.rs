@@ -161,7 +161,12 @@ impl ReservationDecider<'_> {
         if !state.exists() || state.stock != StockTrack::Reserving {
             return self.addition();
         }
-        Some(Basket { owner: Owner::reservation(self.context.id), legs: state.items.clone(), may_wait: false })
+        Some(Basket {
+            owner: Owner::reservation(self.context.id),
+            legs: state.items.clone(),
+            may_wait: false,
+            is_exclusive: false,
+        })
     }
 
     fn ask_stocks(&mut self) {

@@ -13,12 +13,17 @@
 //! refuses nor queues anybody because of tentative ones. So a basket that fails makes nobody else fail, and a backorder
 //! waits only for orders that had all their legs before it. A claim's owner has only SKUs that sort before the claimed one,
 //! so claims never wait in a circle.
+//!
+//! Backorders for one SKU would join its queue one at a time. So a round first takes *shared* places, which do not wait for
+//! each other. A circle needs an order that waits for two SKUs. Such an order releases its places, and takes exclusive ones.
 
 use super::{Answer, Command, Grant, Leg, Owner, Reply, Step, Stock, Wanted, sku, tell};
 use quorate_entity::{Effect, Replies};
 
 /// The tag of the asks of a round.
 pub(crate) const TRY: &str = "try";
+/// Like [`TRY`], for a round that takes exclusive places.
+pub(crate) const TRY_EXCLUSIVELY: &str = "try exclusively";
 /// The tag of the asks that give units back.
 pub(crate) const UNDO: &str = "undo";
 
@@ -28,13 +33,23 @@ pub(crate) struct Basket {
     /// Sorted by SKU.
     pub legs: Vec<Leg>,
     pub may_wait: bool,
+    /// Its places in queues are exclusive, and not shared.
+    pub is_exclusive: bool,
 }
 
 impl Basket {
     /// Begins a round.
     pub fn try_all(&self) -> Effect {
-        let step = if self.legs.len() == 1 { Step::TryAlone } else { Step::Try };
-        ask(TRY, &self.owner, self.legs.iter().enumerate().map(|(at, leg)| (&leg.sku, step(self.wanted(at)))))
+        self.round(self.is_exclusive)
+    }
+
+    fn round(&self, is_exclusive: bool) -> Effect {
+        let (tag, step): (_, fn(Wanted) -> Step) = match is_exclusive {
+            _ if self.legs.len() == 1 => (TRY, Step::TryAlone),
+            true => (TRY_EXCLUSIVELY, Step::Try),
+            false => (TRY, Step::TryShared),
+        };
+        ask(tag, &self.owner, self.legs.iter().enumerate().map(|(at, leg)| (&leg.sku, step(self.wanted(at)))))
     }
 
     /// Ends a round. Returns the owner's answer, unless it must wait for a claim, and its tells to the stocks.
@@ -44,11 +59,10 @@ impl Basket {
         else {
             return self.all_granted(grants);
         };
-        let tell_step = |leg: &Leg, step| tell(&leg.sku, &Command::Step { owner: self.owner.clone(), step });
         let later = legs.map(|(leg, _)| leg).filter(|(_, grant)| !matches!(grant, Grant::Missed | Grant::Refused(_)));
         match grant {
             Grant::Refused(refusal) => {
-                let undo = |leg: &Leg| tell_step(leg, Step::Undo { quantity: leg.quantity, is_committed: false });
+                let undo = |leg: &Leg| self.tell(leg, Step::Undo { quantity: leg.quantity, is_committed: false });
                 let refused = Answer::Refused { done, sku: leg.sku.clone(), refusal: refusal.clone() };
                 (Some(refused), later.map(|(leg, _)| undo(leg)).collect())
             }
@@ -56,22 +70,31 @@ impl Basket {
             // The reply is lost. A claim would make the only leg tentative, and nobody would keep it.
             _ if self.legs.len() == 1 => (None, vec![self.try_all()]),
             _ => {
-                let claim = tell_step(leg, Step::Claim(self.wanted(usize::from(done))));
-                (None, later.map(|(leg, _)| tell_step(leg, Step::Release)).chain([claim]).collect())
+                let step = if self.is_exclusive { Step::Claim } else { Step::ClaimShared };
+                let claim = self.tell(leg, step(self.wanted(usize::from(done))));
+                (None, later.map(|(leg, _)| self.tell(leg, Step::Release)).chain([claim]).collect())
             }
         }
     }
 
     fn all_granted(&self, grants: &[Grant]) -> (Option<Answer>, Vec<Effect>) {
-        if let Some(((leg, _), done)) =
-            self.legs.iter().zip(grants).zip(0..).find(|((_, grant), _)| **grant == Grant::Queued)
-        {
+        let legs = self.legs.iter().zip(grants).zip(0..);
+        let queued: Vec<_> = legs.filter(|((_, grant), _)| **grant == Grant::Queued).collect();
+        if queued.len() > 1 && !self.is_exclusive {
+            let releases = queued.iter().map(|((leg, _), _)| self.tell(leg, Step::Release));
+            return (None, releases.chain([self.round(true)]).collect());
+        }
+        if let Some(&((leg, _), done)) = queued.first() {
             return (Some(Answer::Backordered { done, sku: leg.sku.clone() }), Vec::new());
         }
         // An order usually commits at once, and keeps its units itself if its payment is slow. A resize ends an addition.
         let must_keep = matches!(self.owner, Owner::Reservation(_)) && self.legs.len() > 1;
         let kept = if must_keep { &self.legs[..] } else { &[] };
         (Some(Answer::Reserved), kept.iter().map(|leg| tell(&leg.sku, &Command::Keep(self.owner.clone()))).collect())
+    }
+
+    fn tell(&self, leg: &Leg, step: Step) -> Effect {
+        tell(&leg.sku, &Command::Step { owner: self.owner.clone(), step })
     }
 
     fn wanted(&self, at: usize) -> Wanted {

@@ -8,7 +8,7 @@ use super::{
     BACKORDERS_MAX, Command, Event, Owner, RESERVATIONS_MAX, Reply, SERVE_BATCH_MAX, State, Stock, Wanted,
     serve::StockDraft, state::Admission,
 };
-use crate::order::Refusal;
+use crate::order::{self, Order, Refusal};
 use quorate_entity::{Context, Decision, Effect};
 use serde::{Deserialize, Serialize};
 
@@ -22,8 +22,20 @@ pub struct Claim {
     pub owner: Owner,
     /// The leg for this SKU.
     pub wanted: Wanted,
-    /// The units or the place in the queue are not tentative, because the owner needs no other SKU.
-    pub is_final: bool,
+    /// The kind of hold, or of place in the queue, that it gets.
+    pub kind: Kind,
+}
+
+/// The kinds of a hold, or of a place in the queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Kind {
+    /// It is tentative. Such a place is taken only when nothing else is tentative, and nobody joins the queue behind it.
+    Exclusive,
+    /// It is not tentative, because the owner needs no other SKU.
+    Final,
+    /// It is tentative, but such a place keeps only exclusive ones out of the queue. Its owner may wait for no other SKU.
+    Shared,
 }
 
 /// A stock's reply to a try.
@@ -44,18 +56,28 @@ pub enum Grant {
     Lost,
 }
 
+impl Claim {
+    /// Tells the owner to begin a new round.
+    fn wake(&self) -> Effect {
+        match (&self.owner, self.kind) {
+            (Owner::Order(id), Kind::Exclusive) => Effect::tell::<Order>(&**id, &order::Command::AskStocksExclusively),
+            (owner, _) => owner.wake(),
+        }
+    }
+}
+
 impl StockDraft<'_> {
     pub(super) fn try_leg(&mut self, claim: Claim) -> Grant {
         let held = self.state.open.get(&claim.owner).unwrap_or(0);
         let Wanted { quantity, may_wait, .. } = claim.wanted;
         // A place in the queue costs the units of a cart, and a release could not give those back.
-        let would_lose_units = !claim.is_final
+        let would_lose_units = claim.kind != Kind::Final
             && (1..quantity).contains(&held)
             && self.state.admit(quantity - held, may_wait) == Admission::Wait;
         let grant = if would_lose_units { Grant::Missed } else { self.grant_in_turn(&claim) };
         match (grant, self.refusal_of_claim(may_wait)) {
             (Grant::Missed, Some(refusal)) => Grant::Refused(refusal),
-            (Grant::Missed, None) if claim.is_final => {
+            (Grant::Missed, None) if claim.kind == Kind::Final => {
                 self.join_line(claim);
                 Grant::Waits
             }
@@ -68,7 +90,7 @@ impl StockDraft<'_> {
         if self.grant_in_turn(&claim) == Grant::Missed && self.refusal_of_claim(claim.wanted.may_wait).is_none() {
             self.join_line(claim);
         } else {
-            self.effects.push(claim.owner.wake());
+            self.effects.push(claim.wake());
         }
     }
 
@@ -77,7 +99,7 @@ impl StockDraft<'_> {
         self.grant(claim, self.state.shelf.claims.is_empty())
     }
 
-    fn grant(&mut self, Claim { owner, wanted, is_final }: &Claim, is_first: bool) -> Grant {
+    fn grant(&mut self, Claim { owner, wanted, kind }: &Claim, is_first: bool) -> Grant {
         let state = self.state;
         // An order that has taken over a cart can hold some of its units.
         let lacking = wanted.quantity.saturating_sub(state.open.get(owner).unwrap_or(0));
@@ -89,15 +111,15 @@ impl StockDraft<'_> {
         }
         match state.admit(lacking, wanted.may_wait) {
             Admission::Hold if is_first => {
-                if *is_final || state.shelf.tentative.len() >= TENTATIVE_MAX {
+                if *kind == Kind::Final || state.shelf.tentative_owners() >= TENTATIVE_MAX {
                     self.hold(owner, wanted.quantity);
                 } else {
                     self.hold_tentatively(owner, lacking);
                 }
                 Grant::Held
             }
-            Admission::Wait if is_first && !state.is_contested(lacking, wanted.may_wait) => {
-                self.queue(owner, *wanted, *is_final);
+            Admission::Wait if is_first && may_queue(state, lacking, *kind) => {
+                self.queue(owner, *wanted, *kind);
                 Grant::Queued
             }
             Admission::Refuse(refusal) if !state.is_contested(lacking, wanted.may_wait) => Grant::Refused(refusal),
@@ -120,6 +142,15 @@ impl StockDraft<'_> {
     }
 }
 
+/// True if a request whose units are not available can join the queue now. It can follow shared places if it would have to
+/// wait without them, too.
+fn may_queue(state: &State, quantity: u32, kind: Kind) -> bool {
+    let shelf = &state.shelf;
+    let has_room = kind == Kind::Final || shelf.shared.len() < TENTATIVE_MAX;
+    let may_follow = kind != Kind::Exclusive && shelf.tentative.is_empty() && has_room;
+    !state.is_contested(quantity, !may_follow)
+}
+
 /// Adds to a decision the claims that it lets the stock settle. `goes_on` is true for the command `Serve`.
 pub(super) fn settle(state: &State, decision: &mut Decision<Stock>, goes_on: bool, context: &Context<'_>) {
     let Decision::Accept { events, effects, reply } = decision else { return };
@@ -140,7 +171,7 @@ pub(super) fn settle(state: &State, decision: &mut Decision<Stock>, goes_on: boo
             effects.push(Effect::tell::<Stock>(context.id, &Command::Serve));
             break;
         }
-        effects.push(claim.owner.wake());
+        effects.push(claim.wake());
         // The units of a cart become free if its order joins the queue.
         let StockDraft { events: granted, effects: served, .. } = draft.serve(context);
         granted.iter().for_each(|event| state.apply(event));

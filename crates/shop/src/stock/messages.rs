@@ -321,6 +321,15 @@ pub enum Event {
         /// The owner of the claim.
         owner: Owner,
     },
+    /// Like `BackorderedTentatively`, but others can join the queue behind it.
+    BackorderedShared {
+        /// The order that waits.
+        owner: Owner,
+        /// Number of units that it waits for.
+        quantity: u32,
+        /// Number of the order's SKUs that sort before this one.
+        done: u16,
+    },
 }
 
 /// A stock's reply to a command.

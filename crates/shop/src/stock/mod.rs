@@ -59,7 +59,7 @@ mod supply;
 mod survey;
 
 pub use crate::stored::reserving::chain::{Restock, Undo, UndoLeg};
-pub use claims::{Claim, Grant};
+pub use claims::{Claim, Grant, Kind};
 pub(crate) use commits::{TOLD_WAIT, until_cleared, until_committed};
 pub use import::{ImportedStock, RefusedRow};
 pub use lists::LIST;

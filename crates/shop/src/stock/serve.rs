@@ -2,7 +2,7 @@
 //! queue takes more than one decision.
 
 use super::{
-    Answer, Command, Event, Levels, Owner, RESERVATIONS_MAX, Reply, SERVE_BATCH_MAX, State, Stock, Wanted, sku,
+    Answer, Command, Event, Kind, Levels, Owner, RESERVATIONS_MAX, Reply, SERVE_BATCH_MAX, State, Stock, Wanted, sku,
 };
 use quorate_entity::{Context, Decision, Effect};
 
@@ -66,14 +66,14 @@ impl<'a> StockDraft<'a> {
     }
 
     /// Puts an owner at the end of the queue, in place of the units that it holds.
-    pub fn queue(&mut self, owner: &Owner, Wanted { leg: done, quantity, .. }: Wanted, is_final: bool) {
+    pub fn queue(&mut self, owner: &Owner, Wanted { leg: done, quantity, .. }: Wanted, kind: Kind) {
         self.release(owner);
         self.levels.backordered += u64::from(quantity);
         let owner = owner.clone();
-        self.events.push(if is_final {
-            Event::Backordered { owner, quantity, done }
-        } else {
-            Event::BackorderedTentatively { owner, quantity, done }
+        self.events.push(match kind {
+            Kind::Exclusive => Event::BackorderedTentatively { owner, quantity, done },
+            Kind::Final => Event::Backordered { owner, quantity, done },
+            Kind::Shared => Event::BackorderedShared { owner, quantity, done },
         });
     }
 

@@ -28,6 +28,9 @@ pub struct Shelf {
     /// Reserved or unshipped units that the last count has not found. Units that become free replace them first.
     #[serde(skip_serializing_if = "is_zero")]
     pub(super) missing: u64,
+    /// Like `tentative`, for the [shared](super::Kind::Shared) places in the queue.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) shared: BTreeMap<String, u32>,
     /// The line of claims, oldest first.
     #[serde(skip_serializing_if = "VecDeque::is_empty")]
     pub(crate) claims: VecDeque<Claim>,
@@ -45,6 +48,21 @@ pub struct Survey {
 impl Shelf {
     pub(super) fn is_tracked(&self) -> bool {
         self.unshipped.is_some()
+    }
+
+    /// The units that this owner holds or waits for tentatively.
+    pub(super) fn tentative_of(&self, owner: &Owner) -> Option<u32> {
+        self.tentative.get(owner.id()).or_else(|| self.shared.get(owner.id())).copied()
+    }
+
+    /// Number of owners with tentative units or places.
+    pub(crate) fn tentative_owners(&self) -> usize {
+        self.tentative.len() + self.shared.len()
+    }
+
+    pub(super) fn end_tentative(&mut self, owner: &Owner) {
+        self.tentative.remove(owner.id());
+        self.shared.remove(owner.id());
     }
 
     pub(super) fn without_parcels(&self) -> Self {

@@ -139,7 +139,7 @@ impl State {
             }
             Event::Claimed(claim) => self.shelf.claims.push_back(claim.clone()),
             Event::ClaimSettled { .. } => _ = self.shelf.claims.pop_front(),
-            Event::Kept { owner } => _ = self.shelf.tentative.remove(owner.id()),
+            Event::Kept { owner } => self.shelf.end_tentative(owner),
             Event::Reshelved { owner, quantity } => self.shelf.add(owner, i64::from(*quantity)),
             Event::Committed { owner } => {
                 let quantity = self.close(owner);
@@ -159,9 +159,13 @@ impl State {
                 self.enqueue(owner, *quantity, *done);
                 self.shelf.tentative.insert(owner.id().to_owned(), *quantity);
             }
+            Event::BackorderedShared { owner, quantity, done } => {
+                self.enqueue(owner, *quantity, *done);
+                self.shelf.shared.insert(owner.id().to_owned(), *quantity);
+            }
             Event::Served { owners } => owners.iter().for_each(|owner| self.serve(owner)),
             Event::Withdrawn { owner } => {
-                self.shelf.tentative.remove(owner.id());
+                self.shelf.end_tentative(owner);
                 if let Some(waiting) = self.waiting.remove(owner) {
                     self.levels.backordered -= u64::from(waiting.quantity);
                 }
@@ -207,7 +211,8 @@ impl State {
     /// True if a request for units that are not available could get another answer without the tentative units. It adds
     /// those up, so a request that is held at once must not call it.
     pub(super) fn is_contested(&self, quantity: u32, may_wait: bool) -> bool {
-        let tentative: i64 = self.shelf.tentative.values().copied().map(i64::from).sum();
+        let tentative: i64 =
+            self.shelf.tentative.values().chain(self.shelf.shared.values()).copied().map(i64::from).sum();
         let limit = if may_wait { self.levels.backorder_limit } else { 0 };
         tentative > 0 && (self.levels.available() + tentative).saturating_add_unsigned(limit) >= i64::from(quantity)
     }
@@ -233,7 +238,7 @@ impl State {
     }
 
     pub(super) fn is_tentative(&self, owner: &Owner) -> bool {
-        self.shelf.tentative.contains_key(owner.id())
+        self.shelf.tentative_of(owner).is_some()
     }
 
     fn put(&mut self, on_hand: u64, backorder_limit: u64) {
@@ -262,7 +267,7 @@ impl State {
     }
 
     fn close(&mut self, owner: &Owner) -> u64 {
-        self.shelf.tentative.remove(owner.id());
+        self.shelf.end_tentative(owner);
         self.open.remove(owner).map_or(0, u64::from)
     }
 }

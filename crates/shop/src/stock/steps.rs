@@ -2,7 +2,7 @@
 //!
 //! The order of variants and fields is the stored format: append, never reorder.
 
-use super::{Claim, Command, Event, Owner, Reply, State, Stock, serve::StockDraft};
+use super::{Claim, Command, Event, Kind, Owner, Reply, State, Stock, serve::StockDraft};
 use quorate_entity::{Context, Decision, Effect};
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +35,10 @@ pub enum Step {
     TryAlone(Wanted),
     /// Release the addition of a reservation, and hold `quantity` of the two's units for the reservation.
     Resize { quantity: u32 },
+    /// Like `Try`, for a [shared](Kind::Shared) place.
+    TryShared(Wanted),
+    /// Like `Claim`, for a shared place.
+    ClaimShared(Wanted),
 }
 
 /// One leg of a basket.
@@ -52,9 +56,11 @@ impl StockDraft<'_> {
     /// Must be the first change of the draft.
     pub fn step(&mut self, owner: Owner, step: Step) -> Reply {
         match step {
-            Step::Try(wanted) => return Reply::Tried(self.try_leg(Claim { owner, wanted, is_final: false })),
-            Step::TryAlone(wanted) => return Reply::Tried(self.try_leg(Claim { owner, wanted, is_final: true })),
-            Step::Claim(wanted) => self.claim_leg(Claim { owner, wanted, is_final: false }),
+            Step::Try(wanted) => return self.tried(Claim { owner, wanted, kind: Kind::Exclusive }),
+            Step::TryAlone(wanted) => return self.tried(Claim { owner, wanted, kind: Kind::Final }),
+            Step::TryShared(wanted) => return self.tried(Claim { owner, wanted, kind: Kind::Shared }),
+            Step::Claim(wanted) => self.claim_leg(Claim { owner, wanted, kind: Kind::Exclusive }),
+            Step::ClaimShared(wanted) => self.claim_leg(Claim { owner, wanted, kind: Kind::Shared }),
             Step::Release => self.release_tentative(owner),
             Step::TakeOver { cart, quantity } => {
                 let released = self.release(&Owner::reservation(&cart));
@@ -75,10 +81,14 @@ impl StockDraft<'_> {
         Reply::Ack
     }
 
+    fn tried(&mut self, claim: Claim) -> Reply {
+        Reply::Tried(self.try_leg(claim))
+    }
+
     /// The owner keeps the units of its cart.
     fn release_tentative(&mut self, owner: Owner) {
-        match (self.state.shelf.tentative.get(owner.id()), self.state.open.get(&owner)) {
-            (Some(tentative), Some(held)) => self.hold(&owner, held.saturating_sub(*tentative)),
+        match (self.state.shelf.tentative_of(&owner), self.state.open.get(&owner)) {
+            (Some(tentative), Some(held)) => self.hold(&owner, held.saturating_sub(tentative)),
             (Some(_), None) => self.undo(owner, 0, false),
             (None, _) => {}
         }

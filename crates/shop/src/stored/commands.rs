@@ -15,8 +15,10 @@ impl From<Command> for Input {
             Command::PlaceOnTerms(order, extras, terms) | Command::PlaceAllLines(order, extras, terms) => {
                 Self::Request(Request::Place { order, extras: Some(extras), terms: Some(terms) })
             }
-            Command::AskStocks => Self::Notice(Notice::AskStocks),
-            Command::StocksTried(grants) => Self::Notice(Notice::StocksTried(grants)),
+            Command::AskStocks => Self::Notice(Notice::AskStocks { is_exclusive: false }),
+            Command::AskStocksExclusively => Self::Notice(Notice::AskStocks { is_exclusive: true }),
+            Command::StocksTried(grants) => Self::Notice(Notice::StocksTried { grants, is_exclusive: false }),
+            Command::StocksTriedExclusively(grants) => Self::Notice(Notice::StocksTried { grants, is_exclusive: true }),
             Command::UndoStock => Self::Notice(Notice::UndoStock),
             Command::RestockReturn { return_id } => Self::Notice(Notice::RestockReturn { return_id }),
             Command::LinesQueued { legs } => Self::Notice(Notice::LinesQueued { legs }),

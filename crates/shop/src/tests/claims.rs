@@ -10,7 +10,7 @@ use crate::{
     order::{Refusal, Status},
     reservation::{self, NewReservation},
     stock::{
-        BACKORDERS_MAX, Claim, Command, Event, Grant, Leg, Owner, RESERVATIONS_MAX, RETURNS_REMEMBERED, Reply,
+        BACKORDERS_MAX, Claim, Command, Event, Grant, Kind, Leg, Owner, RESERVATIONS_MAX, RETURNS_REMEMBERED, Reply,
         SERVE_BATCH_MAX, State, Step, Wanted, claims::TENTATIVE_MAX,
     },
 };
@@ -61,18 +61,26 @@ fn count_messages(world: &mut World) -> usize {
 
 #[test]
 fn backorders_of_two_lines_are_served_in_the_order_of_arrival_without_a_timer() {
+    // With bulbs in stock, no order needs a second round.
+    backorders_are_served_in_order(1000, 5);
+    backorders_are_served_in_order(0, 16);
+}
+
+fn backorders_are_served_in_order(bulbs: u64, messages_per_order: usize) {
     let mut world = World::new();
     world.supply("lamp", &Command::Put { on_hand: 0, backorder_limit: 1000 }).expect("put");
-    world.put_stock("bulb", 1000).expect("put");
+    world.supply("bulb", &Command::Put { on_hand: bulbs, backorder_limit: 1000 }).expect("put");
     let ids: Vec<_> = (0..400).map(|at| format!("ord_{at:03}")).collect();
     ids.iter().for_each(|id| place(&mut world, id, &["lamp", "bulb"], 1, json!({"backorder": true})));
     let messages = count_messages(&mut world);
-    assert!(messages <= 10 * ids.len(), "{messages} messages");
+    assert!(messages <= messages_per_order * ids.len(), "{messages} messages");
     assert!(world.kit.timers().is_empty());
     let lamp = world.kit.state::<Stock>("lamp");
     assert!(lamp.waiting.iter().map(|waiting| waiting.owner.id()).eq(&ids));
 
-    world.supply("lamp", &Command::Adjust { delta: 100, reason: "delivery".into() }).expect("added");
+    for sku in ["lamp", "bulb"] {
+        world.supply(sku, &Command::Adjust { delta: 100, reason: "delivery".into() }).expect("added");
+    }
     world.settle(Mood::Approve);
     let orders = world.kit.states::<Order>();
     let confirmed = orders.iter().filter(|(_, order)| order.status == Status::Confirmed);
@@ -80,17 +88,42 @@ fn backorders_of_two_lines_are_served_in_the_order_of_arrival_without_a_timer() 
 }
 
 #[test]
+fn shared_places_keep_out_only_exclusive_ones_and_those_who_could_have_their_units() {
+    let waiting = |quantity| Wanted { may_wait: true, ..wanted(quantity) };
+    let sold_out = |on_hand| {
+        let mut state = State::default();
+        Stock::evolve(&mut state, &Event::Put { on_hand, backorder_limit: 100, previous: 0 });
+        assert_eq!(step(&mut state, 0, Step::TryShared(waiting(5))).0, Reply::Tried(Grant::Queued));
+        state
+    };
+    for (on_hand, next, grant) in [
+        (0, Step::TryShared(waiting(1)), Grant::Queued),
+        (0, Step::TryAlone(waiting(1)), Grant::Queued),
+        (0, Step::Try(waiting(1)), Grant::Missed),
+        (1, Step::TryShared(waiting(1)), Grant::Missed),
+        (0, Step::TryShared(waiting(96)), Grant::Missed),
+    ] {
+        assert_eq!(step(&mut sold_out(on_hand), 1, next.clone()).0, Reply::Tried(grant), "{next:?}");
+    }
+    let mut state = sold_out(0);
+    step(&mut state, 1, Step::Claim(waiting(1)));
+    let wake = Effect::tell::<Order>("ord_1", &crate::order::Command::AskStocksExclusively);
+    assert_eq!(decide(&mut state, Command::Keep(owner(0))).1, [wake]);
+    assert_eq!(step(&mut state, 2, Step::TryShared(waiting(1))).0, Reply::Tried(Grant::Missed));
+}
+
+#[test]
 fn claims_are_settled_in_order_and_no_try_overtakes_them() {
     let mut state = stock_with(3);
-    assert_eq!(step(&mut state, 0, Step::Try(wanted(2))).0, Reply::Tried(Grant::Held));
-    assert_eq!(step(&mut state, 1, Step::Claim(wanted(3))).1, []);
+    assert_eq!(step(&mut state, 0, Step::TryShared(wanted(2))).0, Reply::Tried(Grant::Held));
+    assert_eq!(step(&mut state, 1, Step::ClaimShared(wanted(3))).1, []);
     // One unit is free, but the claim came first.
-    assert_eq!(step(&mut state, 2, Step::Try(wanted(1))).0, Reply::Tried(Grant::Missed));
+    assert_eq!(step(&mut state, 2, Step::TryShared(wanted(1))).0, Reply::Tried(Grant::Missed));
     for number in [3, 4] {
         assert_eq!(step(&mut state, number, Step::TryAlone(wanted(2))).0, Reply::Tried(Grant::Waits));
     }
     let too_many = Grant::Refused(Refusal::InsufficientStock { available: 1 });
-    assert_eq!(step(&mut state, 5, Step::Try(wanted(4))).0, Reply::Tried(too_many));
+    assert_eq!(step(&mut state, 5, Step::TryShared(wanted(4))).0, Reply::Tried(too_many));
 
     assert_eq!(step(&mut state, 0, Step::Release).1, [owner(1).wake()]);
     assert_eq!(step(&mut state, 1, Step::Release).1, [owner(3).wake(), owner(4).wake()]);
@@ -101,7 +134,7 @@ fn claims_are_settled_in_order_and_no_try_overtakes_them() {
 #[test]
 fn delivery_settles_claims_and_replies_with_the_levels_after_them() {
     let mut state = stock_with(1);
-    step(&mut state, 0, Step::Try(wanted(1)));
+    step(&mut state, 0, Step::TryShared(wanted(1)));
     step(&mut state, 1, Step::TryAlone(wanted(1)));
     let delivered = decide(&mut state, Command::Adjust { delta: 1, reason: "delivery".into() });
     assert_eq!((delivered, state.levels.reserved), ((Reply::Levels(state.levels), vec![owner(1).wake()]), 2));
@@ -111,7 +144,7 @@ fn delivery_settles_claims_and_replies_with_the_levels_after_them() {
 fn release_leaves_the_units_of_a_cart() {
     let mut state = stock_with(5);
     Stock::evolve(&mut state, &Event::Reserved { owner: owner(0), quantity: 2 });
-    assert_eq!(step(&mut state, 0, Step::Try(wanted(5))).0, Reply::Tried(Grant::Held));
+    assert_eq!(step(&mut state, 0, Step::TryShared(wanted(5))).0, Reply::Tried(Grant::Held));
     assert_eq!((state.open.get(&owner(0)), state.check()), (Some(5), Ok(())));
     step(&mut state, 0, Step::Release);
     assert_eq!((state.open.get(&owner(0)), state.check()), (Some(2), Ok(())));
@@ -140,7 +173,7 @@ fn order_that_raises_every_line_of_its_cart_needs_one_round() {
 fn try_holds_finally_at_the_limit_of_tentative_owners() {
     let mut state = stock_with(1_000);
     for number in 0..TENTATIVE_MAX + 10 {
-        assert_eq!(step(&mut state, number, Step::Try(wanted(1))), (Reply::Tried(Grant::Held), Vec::new()));
+        assert_eq!(step(&mut state, number, Step::TryShared(wanted(1))), (Reply::Tried(Grant::Held), Vec::new()));
     }
     assert_eq!((state.open.len(), state.shelf.tentative.len()), (TENTATIVE_MAX + 10, TENTATIVE_MAX));
 }
@@ -149,7 +182,7 @@ fn try_holds_finally_at_the_limit_of_tentative_owners() {
 fn refused_basket_gives_back_a_later_leg_that_it_holds_finally() {
     let mut world = stocked(["a"], 0);
     let mut crowded = stock_with(1_000);
-    (0..TENTATIVE_MAX).for_each(|number| _ = step(&mut crowded, number, Step::Try(wanted(1))));
+    (0..TENTATIVE_MAX).for_each(|number| _ = step(&mut crowded, number, Step::TryShared(wanted(1))));
     world.kit.given_state::<Stock>("b", crowded);
     place(&mut world, "ord_last", &["a", "b"], 1, json!({}));
     world.settle(Mood::Approve);
@@ -159,12 +192,12 @@ fn refused_basket_gives_back_a_later_leg_that_it_holds_finally() {
 #[test]
 fn full_line_refuses_tries_and_is_settled_in_bounded_steps() {
     let mut state = stock_with(1);
-    step(&mut state, 0, Step::Try(wanted(1)));
-    (1..=BACKORDERS_MAX).for_each(|number| _ = step(&mut state, number, Step::Claim(wanted(1))));
+    step(&mut state, 0, Step::TryShared(wanted(1)));
+    (1..=BACKORDERS_MAX).for_each(|number| _ = step(&mut state, number, Step::ClaimShared(wanted(1))));
     let late = BACKORDERS_MAX + 1;
-    assert_eq!(step(&mut state, late, Step::Claim(wanted(1))).1, [owner(late).wake()]);
+    assert_eq!(step(&mut state, late, Step::ClaimShared(wanted(1))).1, [owner(late).wake()]);
     let refused = Reply::Tried(Grant::Refused(Refusal::TooManyReservations));
-    assert_eq!(step(&mut state, late, Step::Try(wanted(1))).0, refused);
+    assert_eq!(step(&mut state, late, Step::TryShared(wanted(1))).0, refused);
 
     let (_, effects) = decide(&mut state, Command::Commit(owner(0)));
     assert_eq!(effects[SERVE_BATCH_MAX..], [Effect::tell::<Stock>("a", &Command::Serve)]);
@@ -187,7 +220,7 @@ fn state_stays_within_its_limit_with_any_share_of_claims() {
         add(RESERVATIONS_MAX - TENTATIVE_MAX - claims, &|owner| Event::Reserved { owner, quantity: QUANTITY });
         add(BACKORDERS_MAX - claims, &|owner| Event::Backordered { owner, quantity: QUANTITY, done: 1499 });
         let wanted = Wanted { leg: 1499, quantity: QUANTITY, may_wait: true };
-        add(claims, &|owner| Event::Claimed(Claim { owner, wanted, is_final: false }));
+        add(claims, &|owner| Event::Claimed(Claim { owner, wanted, kind: Kind::Exclusive }));
         add(RETURNS_REMEMBERED, &|owner| Event::Returned {
             order_id: "ord_1".into(),
             return_id: format!("{}_25", owner.id()),

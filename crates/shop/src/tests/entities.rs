@@ -59,6 +59,7 @@ fn stock_command() -> impl Strategy<Value = stock::Command> {
     let step = (route.clone(), 1..8u32, any::<bool>(), 0..5).prop_map(|(route, quantity, may_wait, kind)| {
         let wanted = stock::Wanted { leg: 0, quantity, may_wait };
         let step = match kind {
+            0 if wanted.quantity % 2 == 0 => stock::Step::TryShared(wanted),
             0 => stock::Step::Try(wanted),
             1 => stock::Step::TryAlone(wanted),
             2 => stock::Step::Claim(wanted),

@@ -262,9 +262,10 @@ fn stock_events() -> Vec<stock::Event> {
         Claimed(stock::Claim {
             owner: order(),
             wanted: stock::Wanted { leg: 1, quantity: 2, may_wait: true },
-            is_final: false,
+            kind: stock::Kind::Exclusive,
         }),
         ClaimSettled { owner: order() },
+        BackorderedShared { owner: order(), quantity: 2, done: 1 },
     ]
 }
 

@@ -436,7 +436,9 @@ fn views_have_the_fields_of_the_contract() {
 fn order_asks_all_its_stocks_at_once_in_the_order_of_their_names() {
     let world = placed(&[("bread", 1), ("apple", 1)]);
     let tries = world.kit.messages().iter().map(|message| match message.command::<Stock>() {
-        Some(stock::Command::Step { step: stock::Step::Try(wanted), .. }) => (&*message.receiver().id, wanted.leg),
+        Some(stock::Command::Step { step: stock::Step::TryShared(wanted), .. }) => {
+            (&*message.receiver().id, wanted.leg)
+        }
         other => panic!("not a try: {other:?}"),
     });
     assert_eq!(tries.collect::<Vec<_>>(), [("apple", 0), ("bread", 1)]);

@@ -79,7 +79,9 @@ impl World {
     pub fn repeat(&mut self, at: usize) {
         let message = self.kit.messages()[at].clone();
         let is_restock = matches!(message.command::<Stock>(), Some(stock::Command::Restock(_)));
-        let is_news = message.command::<Order>().is_some_and(|command| command != order::Command::AskStocks);
+        let is_news = message.command::<Order>().is_some_and(|command| {
+            !matches!(command, order::Command::AskStocks | order::Command::AskStocksExclusively)
+        });
         if is_restock || is_news || message.command::<Payment>().is_some() {
             self.kit.messages_mut().push(message);
         }

@@ -38,9 +38,9 @@ pub const ITEM_BYTES_MAX: usize = 640 << 10;
 /// Maximum number of items that wait for the proposer. Actors wait if there are more.
 const QUEUE_MAX: usize = 4096;
 
-/// No entry is proposed while one with more items is in progress. Such entries show a high load, and further entries would
+/// No entry is proposed while one with more decisions is in progress. Such entries show a high load, and further entries would
 /// take processor time from the commands.
-const OVERLAPPED_ITEMS_MAX: usize = 8;
+const OVERLAPPED_DECISIONS_MAX: usize = 8;
 
 /// Maximum time for which an idle proposer waits for decisions in progress. A further entry would take about as long.
 const DECISIONS_WAIT_MAX: Duration = Duration::from_millis(1);
@@ -217,7 +217,7 @@ impl Proposer {
                     Some((proposer.group.propose(command).await, hash))
                 }
             };
-            let is_large = works.len() > OVERLAPPED_ITEMS_MAX;
+            let is_large = works.iter().map(Work::decisions).sum::<usize>() > OVERLAPPED_DECISIONS_MAX;
             let proposer = proposer.clone();
             supervision::spawn(proposer.tasks.clone().track_future(async move {
                 if supervision::watch(TASK, "proposal", proposer.finish(proposed, works, before, done)).await
@@ -364,6 +364,11 @@ impl Work {
             Self::Change { item, .. } | Self::Upkeep { item, .. } => Some(item),
             Self::Barrier { .. } | Self::Pause(_) => None,
         }
+    }
+
+    /// Its part of an entry's load. An item can have several changes.
+    fn decisions(&self) -> usize {
+        if let Self::Change { answer, .. } = self { 1 + answer.consequences.1.len() } else { 1 }
     }
 
     fn take_events(&mut self) -> Option<Events> {

@@ -240,6 +240,10 @@ pub enum Command {
     },
     /// From a large order itself: give all its units back, as its last decision has announced.
     UndoStock,
+    /// Like `AskStocks`, for an order that must wait for several SKUs.
+    AskStocksExclusively,
+    /// Like `StocksTried`, for the tries of such an order.
+    StocksTriedExclusively(Vec<Grant>),
 }
 
 /// The choices of a return.

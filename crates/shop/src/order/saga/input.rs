@@ -59,8 +59,13 @@ pub(crate) enum OnAttention {
 /// A message from a stock, a reservation, the payment or a timer. [`Command`] describes the fields.
 pub(crate) enum Notice {
     Stock(Answer),
-    AskStocks,
-    StocksTried(Vec<Grant>),
+    AskStocks {
+        is_exclusive: bool,
+    },
+    StocksTried {
+        grants: Vec<Grant>,
+        is_exclusive: bool,
+    },
     UndoStock,
     RestockReturn {
         return_id: String,
@@ -126,7 +131,7 @@ impl Notice {
                 | Self::DisputeChanged { .. }
                 | Self::DisputeLost { .. }
                 | Self::KeepStock
-                | Self::AskStocks
+                | Self::AskStocks { .. }
         )
     }
 }

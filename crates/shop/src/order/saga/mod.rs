@@ -77,6 +77,7 @@ impl Entity for Order {
     fn replied(replies: Replies) -> Option<Command> {
         Some(match replies.tag.as_str() {
             basket::TRY => Command::StocksTried(basket::grants(&replies)),
+            basket::TRY_EXCLUSIVELY => Command::StocksTriedExclusively(basket::grants(&replies)),
             basket::UNDO => Command::Stock(Answer::Undone),
             _ => Command::ReturnRestocked { return_id: replies.tag },
         })
@@ -171,8 +172,8 @@ fn serve(saga: &mut Saga, request: Request) -> Result<(), Rejection> {
 fn take_notice(saga: &mut Saga, notice: Notice) {
     match notice {
         Notice::Stock(answer) => reserve::stock_answered(saga, answer),
-        Notice::AskStocks => reserve::ask_stocks(saga),
-        Notice::StocksTried(grants) => reserve::stocks_tried(saga, &grants),
+        Notice::AskStocks { is_exclusive } => reserve::ask_stocks(saga, is_exclusive),
+        Notice::StocksTried { grants, is_exclusive } => reserve::stocks_tried(saga, &grants, is_exclusive),
         Notice::UndoStock => compensate::undo_stock(saga),
         Notice::RestockReturn { return_id } => returns::restock_return(saga, &return_id),
         Notice::LinesQueued { legs } => reserve::lines_queued(saga, &legs),

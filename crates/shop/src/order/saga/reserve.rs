@@ -22,25 +22,25 @@ use quorate_entity::Effect;
 
 /// An order with a cart asks its stocks after the reservation has handed its units over.
 pub(super) fn begin(saga: &mut Saga) {
-    let Some(cart) = &saga.state().books().terms.reservation else { return ask_stocks(saga) };
-    let Basket { owner, legs, may_wait } = basket(saga);
+    let Some(cart) = &saga.state().books().terms.reservation else { return ask_stocks(saga, false) };
+    let Basket { owner, legs, may_wait, .. } = basket(saga, false);
     let hand_over = reservation::Command::HandOverAll { route: Route { owner, done: 0, legs }, may_wait };
     saga.effect(Effect::tell::<Reservation>(cart, &hand_over));
 }
 
-pub(super) fn ask_stocks(saga: &mut Saga) {
+pub(super) fn ask_stocks(saga: &mut Saga, is_exclusive: bool) {
     if saga.state().stocked().is_empty() {
         stock_reserved(saga);
     } else if saga.state().stock == StockTrack::Reserving {
-        saga.effect(basket(saga).try_all());
+        saga.effect(basket(saga, is_exclusive).try_all());
     }
 }
 
-pub(super) fn stocks_tried(saga: &mut Saga, grants: &[Grant]) {
+pub(super) fn stocks_tried(saga: &mut Saga, grants: &[Grant], is_exclusive: bool) {
     if saga.state().stock != StockTrack::Reserving {
         return;
     }
-    let (answer, tells) = basket(saga).conclude(grants);
+    let (answer, tells) = basket(saga, is_exclusive).conclude(grants);
     tells.into_iter().for_each(|tell| saga.effect(tell));
     match answer {
         Some(Answer::Backordered { .. }) if saga.state().reservations.len() > 1 => {
@@ -111,7 +111,7 @@ fn backorder_served(saga: &mut Saga, done: u16, sku: String) {
     }
     saga.emit(Fact::BackorderServed { done, sku });
     match saga.state().stock {
-        StockTrack::Reserving => ask_stocks(saga),
+        StockTrack::Reserving => ask_stocks(saga, false),
         _ => charge::begin_payment(saga),
     }
 }
@@ -125,11 +125,11 @@ fn stock_settles(saga: &mut Saga, waiting: StockTrack, fact: Fact) -> bool {
     waits
 }
 
-fn basket(saga: &Saga) -> Basket {
+fn basket(saga: &Saga, is_exclusive: bool) -> Basket {
     let state = saga.state();
     let leg = |leg: &model::Reservation| Leg { sku: leg.sku.clone(), quantity: leg.quantity };
     let may_wait = state.details.as_ref().is_some_and(|details| details.backorder);
-    Basket { owner: Owner::order(saga.id), legs: state.stocked().iter().map(leg).collect(), may_wait }
+    Basket { owner: Owner::order(saga.id), legs: state.stocked().iter().map(leg).collect(), may_wait, is_exclusive }
 }
 
 /// True if this is the leg after the first `done` legs, and it is neither held nor released.

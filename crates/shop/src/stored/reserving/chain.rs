@@ -5,8 +5,8 @@ use super::put_off;
 use crate::{
     order::{self, Order},
     stock::{
-        Answer, Claim, Command, Grant, Leg, Owner, Reply, Route, State, Step, Stock, Wanted, serve::StockDraft, sku,
-        tell,
+        Answer, Claim, Command, Grant, Kind, Leg, Owner, Reply, Route, State, Step, Stock, Wanted, serve::StockDraft,
+        sku, tell,
     },
 };
 use quorate_entity::{Context, Decision, Effect};
@@ -48,7 +48,8 @@ pub(crate) fn reserve(state: &State, mut route: Route, may_wait: bool, context: 
         return Decision::reply(Reply::Ack);
     };
     let done = route.done;
-    let claim = Claim { owner: route.owner.clone(), wanted: Wanted { leg: done, quantity, may_wait }, is_final: true };
+    let claim =
+        Claim { owner: route.owner.clone(), wanted: Wanted { leg: done, quantity, may_wait }, kind: Kind::Final };
     let mut draft = StockDraft::of(state);
     let next = match draft.grant_in_turn(&claim) {
         Grant::Held if route.legs.len() == 1 => claim.owner.tell(Answer::Reserved),

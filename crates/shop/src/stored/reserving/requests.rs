@@ -5,7 +5,7 @@ use super::{
     put_off,
 };
 use crate::stock::{
-    self, Answer, Claim, Grant, Owner, State, Step, Stock, Wanted, claims::TENTATIVE_MAX, serve::StockDraft, sku,
+    self, Answer, Claim, Grant, Kind, Owner, State, Step, Stock, Wanted, claims::TENTATIVE_MAX, serve::StockDraft, sku,
 };
 use quorate_entity::{Context, Decision, Effect};
 use serde::{Deserialize, Serialize};
@@ -30,7 +30,7 @@ pub(crate) fn decide(state: &State, request: Request, context: &Context<'_>) -> 
         Step::Try(wanted) => Some(try_leg(&mut draft, owner, wanted)),
         Step::OldClaim { done, quantity, may_wait } => {
             let wanted = Wanted { leg: done, quantity, may_wait };
-            claim_leg(&mut draft, &Claim { owner, wanted, is_final: true }, context)
+            claim_leg(&mut draft, &Claim { owner, wanted, kind: Kind::Final }, context)
         }
         Step::Claim(wanted) => {
             // For a node of 0.1.5, a hold is tentative as a whole. So the units beyond those of a cart are final.
@@ -38,7 +38,8 @@ pub(crate) fn decide(state: &State, request: Request, context: &Context<'_>) -> 
                 .open
                 .get(&owner)
                 .is_some_and(|held| state.levels.available() >= i64::from(wanted.quantity) - i64::from(held));
-            claim_leg(&mut draft, &Claim { owner, wanted, is_final }, context)
+            let kind = if is_final { Kind::Final } else { Kind::Exclusive };
+            claim_leg(&mut draft, &Claim { owner, wanted, kind }, context)
         }
         step => {
             draft.step(owner, step);
@@ -56,9 +57,9 @@ pub(crate) fn decide(state: &State, request: Request, context: &Context<'_>) -> 
 fn try_leg(draft: &mut StockDraft<'_>, owner: Owner, wanted: Wanted) -> Command {
     let must_claim = match draft.state.open.get(&owner) {
         Some(held) => held < wanted.quantity,
-        None => draft.state.shelf.tentative.len() >= TENTATIVE_MAX,
+        None => draft.state.shelf.tentative_owners() >= TENTATIVE_MAX,
     };
-    match (!must_claim).then(|| draft.grant_in_turn(&Claim { owner, wanted, is_final: false })) {
+    match (!must_claim).then(|| draft.grant_in_turn(&Claim { owner, wanted, kind: Kind::Exclusive })) {
         Some(Grant::Held) => DONE,
         Some(Grant::Queued) => Command::Queued(wanted.leg),
         _ => Command::Answered { missed: Some(wanted.leg.into()) },
@@ -71,7 +72,7 @@ fn claim_leg(draft: &mut StockDraft<'_>, claim: &Claim, context: &Context<'_>) -
     let sku = sku::of_entity_id(context.id).into_owned();
     match draft.grant_in_turn(claim) {
         Grant::Held => Some(DONE),
-        Grant::Queued if claim.is_final => Some(Command::Stopped(Answer::Backordered { done, sku })),
+        Grant::Queued if claim.kind == Kind::Final => Some(Command::Stopped(Answer::Backordered { done, sku })),
         Grant::Queued => Some(Command::Queued(done)),
         Grant::Refused(refusal) => Some(Command::Stopped(Answer::Refused { done, sku, refusal })),
         _ => None,

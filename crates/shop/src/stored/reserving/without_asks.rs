@@ -47,9 +47,13 @@ pub(crate) fn in_batch(command: order::Command) -> order::Command {
 }
 
 pub(crate) fn decide_order(state: &OrderState, command: order::Command, context: &Context<'_>) -> Decision<Order> {
-    use order::Command::{AskStocks, PlaceAllLines, PlaceOnTerms, StocksTried};
+    use order::Command::{
+        AskStocks, AskStocksExclusively, PlaceAllLines, PlaceOnTerms, StocksTried, StocksTriedExclusively,
+    };
     let terms = match &command {
-        AskStocks | StocksTried(_) => return Order::decide(state, command, context),
+        AskStocks | AskStocksExclusively | StocksTried(_) | StocksTriedExclusively(_) => {
+            return Order::decide(state, command, context);
+        }
         PlaceOnTerms(.., terms) | PlaceAllLines(.., terms) => &**terms,
         _ => &state.books().terms,
     };
@@ -113,7 +117,7 @@ fn old_effect(asks: &Asks, batch: Batching) -> Option<Effect> {
     for (id, command) in &asks.commands {
         let Ok(Command::Step { owner, step }) = decode_command::<Stock>(command) else { return None };
         let (quantity, is_committed) = match step {
-            Step::Try(wanted) | Step::TryAlone(wanted) => (wanted.quantity, false),
+            Step::TryShared(wanted) | Step::TryAlone(wanted) => (wanted.quantity, false),
             Step::Undo { quantity, is_committed } => (quantity, is_committed),
             Step::UndoCleared { quantity } | Step::Restock { quantity, .. } => (quantity, true),
             _ => return None,
@@ -124,7 +128,7 @@ fn old_effect(asks: &Asks, batch: Batching) -> Option<Effect> {
     let is_long = legs.len() > CHAIN_LEGS_MAX;
     let plain = |legs: Vec<UndoLeg>| legs.into_iter().map(|UndoLeg { sku, quantity, .. }| Leg { sku, quantity });
     Some(match last? {
-        (owner, Step::Try(wanted) | Step::TryAlone(wanted)) => {
+        (owner, Step::TryShared(wanted) | Step::TryAlone(wanted)) => {
             let may_wait = wanted.may_wait;
             let route = Route { owner, done: 0, legs: plain(legs).collect() };
             if is_long || batch.is_wanted {
