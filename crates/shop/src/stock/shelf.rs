@@ -51,7 +51,7 @@ impl Shelf {
     }
 
     /// The units that this owner holds or waits for tentatively.
-    pub(super) fn tentative_of(&self, owner: &Owner) -> Option<u32> {
+    pub(crate) fn tentative_of(&self, owner: &Owner) -> Option<u32> {
         self.tentative.get(owner.id()).or_else(|| self.shared.get(owner.id())).copied()
     }
 

@@ -59,7 +59,7 @@ fn stock_command() -> impl Strategy<Value = stock::Command> {
     let step = (route.clone(), 1..8u32, any::<bool>(), 0..5).prop_map(|(route, quantity, may_wait, kind)| {
         let wanted = stock::Wanted { leg: 0, quantity, may_wait };
         let step = match kind {
-            0 if wanted.quantity % 2 == 0 => stock::Step::TryShared(wanted),
+            0 if wanted.quantity.is_multiple_of(2) => stock::Step::TryShared(wanted),
             0 => stock::Step::Try(wanted),
             1 => stock::Step::TryAlone(wanted),
             2 => stock::Step::Claim(wanted),
@@ -223,7 +223,7 @@ proptest! {
             }
         }
         // The first owner in the queue waits only because there is not enough stock, or because its place is tentative.
-        let first = kept.state.waiting.iter().next().filter(|first| !kept.state.shelf.tentative.contains_key(first.owner.id()));
+        let first = kept.state.waiting.iter().next().filter(|first| kept.state.shelf.tentative_of(&first.owner).is_none());
         prop_assert!(first.is_none_or(|first| u64::from(first.quantity) > kept.state.levels.free()));
     }
 

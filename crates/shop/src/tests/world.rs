@@ -186,7 +186,7 @@ impl World {
             let supplied = self.supplied.get(sku).copied().unwrap_or(0);
             ensure(state.open.is_empty() && levels.reserved == 0, || format!("{sku} stays reserved"))?;
             ensure(state.waiting.is_empty(), || format!("someone waits for {sku} for ever"))?;
-            let is_settled = state.shelf.claims.is_empty() && state.shelf.tentative.is_empty();
+            let is_settled = state.shelf.claims.is_empty() && state.shelf.tentative_owners() == 0;
             ensure(is_settled, || format!("{sku} stays contested: {:?}", state.shelf))?;
             // A removal sets these two counters back.
             if !self.removed.contains(sku) {

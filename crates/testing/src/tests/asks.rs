@@ -128,6 +128,9 @@ fn replies_continue_the_chain_of_their_asks() {
         world.settle();
         assert_eq!(world.state::<Robot>("a"), notes);
         assert_eq!(world.dead_letters().len(), 1 - notes.len());
+        world.retry_dead_letters();
+        world.settle();
+        assert_eq!(world.state::<Robot>("a"), ["t: [Ok(2)]"]);
     }
 }
 

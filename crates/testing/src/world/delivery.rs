@@ -235,8 +235,9 @@ impl World {
     fn queue_replies_if_complete(&mut self, gathering: u64) {
         let Some((sender, replies, chain)) = self.gatherings.replies(gathering) else { return };
         let entity_type = self.registry.entity_type(&sender.entity_type).expect("the sender has decided a command");
-        // The replies to a built-in type begin a new chain, as in a cluster.
-        let (tag, chain) = (replies.tag.clone(), if entity_type.is_built_in() { 0 } else { chain });
+        // As in a cluster, a new chain begins for a built-in type, and after asks whose chain has made them dead letters.
+        let were_dead = chain > self.options.chain_max && !replies.outcomes.is_empty();
+        let (tag, chain) = (replies.tag.clone(), if entity_type.is_built_in() || were_dead { 0 } else { chain });
         match self.require(entity_type.replied(replies)) {
             Some(command) => {
                 let due_ms = self.arrival_ms();

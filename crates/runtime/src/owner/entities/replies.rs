@@ -29,9 +29,12 @@ pub fn send_replies(entities: &Arc<Entities>, Gathered { number, from, chain, re
     let Some(entity_type) = session.machine.registry().entity_type(&from.entity_type) else {
         return sent().refuse(Unavailable::UnknownType { entity_type: from.entity_type.to_string() }.to_string());
     };
-    if let Err(why) = chain.check_length(session.options.chain_max) {
-        return sent().refuse(why);
-    }
+    let chain = match chain.check_length(session.options.chain_max) {
+        Ok(()) => chain,
+        Err(why) if replies.outcomes.is_empty() => return sent().refuse(why),
+        // The asks have been dead letters for that reason, and an operator has dealt with them.
+        Err(_) => CausalChain::default(),
+    };
     // The actor turns the replies into a command, because that is the app's code.
     let command = match wire::encode("replies", &replies) {
         Ok(bytes) => Versioned { version: 0, bytes },
