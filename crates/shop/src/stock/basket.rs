@@ -15,7 +15,7 @@
 //! so claims never wait in a circle.
 //!
 //! Backorders for one SKU would join its queue one at a time. So a round first takes *shared* places, which do not wait for
-//! each other. A circle needs an order that waits for two SKUs. Such an order releases its places, and takes exclusive ones.
+//! each other. A circle needs an order that waits for two SKUs. Such an order releases its places, and claims exclusive ones.
 
 use super::{Answer, Command, Grant, Leg, Owner, Reply, Step, Stock, Wanted, sku, tell};
 use quorate_entity::{Effect, Replies};
@@ -40,11 +40,7 @@ pub(crate) struct Basket {
 impl Basket {
     /// Begins a round.
     pub fn try_all(&self) -> Effect {
-        self.round(self.is_exclusive)
-    }
-
-    fn round(&self, is_exclusive: bool) -> Effect {
-        let (tag, step): (_, fn(Wanted) -> Step) = match is_exclusive {
+        let (tag, step): (_, fn(Wanted) -> Step) = match self.is_exclusive {
             _ if self.legs.len() == 1 => (TRY, Step::TryAlone),
             true => (TRY_EXCLUSIVELY, Step::Try),
             false => (TRY, Step::TryShared),
@@ -78,11 +74,12 @@ impl Basket {
     }
 
     fn all_granted(&self, grants: &[Grant]) -> (Option<Answer>, Vec<Effect>) {
-        let legs = self.legs.iter().zip(grants).zip(0..);
+        let legs = self.legs.iter().zip(grants).zip(0_u16..);
         let queued: Vec<_> = legs.filter(|((_, grant), _)| **grant == Grant::Queued).collect();
-        if queued.len() > 1 && !self.is_exclusive {
-            let releases = queued.iter().map(|((leg, _), _)| self.tell(leg, Step::Release));
-            return (None, releases.chain([self.round(true)]).collect());
+        if let (&[((first, _), at), _, ..], false) = (&queued[..], self.is_exclusive) {
+            // The claim follows the release at once, so the order keeps its turn.
+            let releases = self.legs[usize::from(at)..].iter().map(|leg| self.tell(leg, Step::Release));
+            return (None, releases.chain([self.tell(first, Step::Claim(self.wanted(usize::from(at))))]).collect());
         }
         if let Some(&((leg, _), done)) = queued.first() {
             return (Some(Answer::Backordered { done, sku: leg.sku.clone() }), Vec::new());

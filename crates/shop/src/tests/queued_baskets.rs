@@ -102,7 +102,8 @@ fn messages_of_a_backorder_grow_with_its_lines_and_no_faster() {
         assert_eq!(world.order("ord_1").status, Status::Backordered);
         messages / lines
     });
-    assert_eq!(per_line, [2, 2]);
+    // Each line is tried for a shared place, released, tried for an exclusive place, and kept.
+    assert_eq!(per_line, [4, 4]);
 }
 
 fn steps() -> impl Strategy<Value = Vec<(Index, bool)>> {
