@@ -8,6 +8,10 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
+// Cargo would warn of an unused dependency in debug builds.
+#[cfg(all(feature = "jemalloc", debug_assertions))]
+use tikv_jemallocator as _;
+
 fn main() -> ExitCode {
     quorate::cli::main()
 }
