@@ -6,8 +6,8 @@
 //!
 //! The worker borrows the actor of each receiver, and keeps it until the item is proposed. It borrows only an idle actor of
 //! a predictable type, so it waits for no other entity. If a receiver is busy, rejects the command or fails, the effect
-//! stays in its change, and the outbox delivers it. The sender's decision stands. So do all later effects, which keeps
-//! TELLS-IN-ORDER.
+//! stays in its change, and the outbox delivers it. The sender's decision stands. All later effects are left to the outbox,
+//! too, which keeps TELLS-IN-ORDER.
 
 use super::{DECODED_BYTES_MAX, EntityActor, Proposal, Step};
 use crate::{
