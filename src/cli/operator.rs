@@ -449,6 +449,7 @@ mod tests {
             owner: None,
             term: 3,
             applied_index: None,
+            first_log_index: Some(0),
             last_log_index: Some(9),
             outbox: 0,
             active_entities: 2,

@@ -61,6 +61,9 @@ pub struct ShardStatus {
     pub term: u64,
     /// The applied index of this node's replica, if it holds one.
     pub applied_index: Option<u64>,
+    /// The index of the first entry that this node's replica keeps in its log, if it holds one. A replica that lacks an
+    /// earlier entry needs a snapshot.
+    pub first_log_index: Option<u64>,
     /// The index of the last log entry of this node's replica, if it holds one.
     pub last_log_index: Option<u64>,
     /// Effects waiting for delivery (exact on the owner).

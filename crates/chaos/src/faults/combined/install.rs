@@ -5,14 +5,11 @@ use crate::{
     faults::{Stage, Trouble, disk::slow_down, filler, network},
     layouts::SHARDS_MAX,
 };
+use futures::future::join_all;
 use std::{collections::BTreeMap, time::Duration};
 
 /// With these settings on all nodes, the logs soon drop the entries that an absent replica lacks.
 pub const SETTINGS: [&str; 2] = ["replication.entries_kept=16", "shard.checkpoint_interval=500ms"];
-/// A replica that lacks this many entries needs a snapshot.
-const LAG_MIN: u64 = 32;
-/// Time for the checkpoints, after which the logs drop their entries.
-const CHECKPOINTS_TAKE: Duration = Duration::from_secs(1);
 /// A node logs this when it has received a snapshot.
 const BEGINS: &str = "installing a snapshot";
 
@@ -31,7 +28,6 @@ pub async fn cause(stage: &Stage<'_>, node: &Node, delay: Duration) -> Result<(W
     network::cut_off(stage, node.number).await?;
     let ends =
         filler::during(stage, node, stage.until(|| ends_if_behind(stage, node))).await.map_err(Trouble::Missed)?;
-    tokio::time::sleep(CHECKPOINTS_TAKE).await;
     let watch = Watch { log_offset: node.log_length(), ends };
     let slow_disk = slow_down(node, delay).await?;
     stage.network.restore(stage.number).await.map_err(Trouble::NotDone)?;
@@ -51,16 +47,21 @@ impl Watch {
     }
 }
 
-/// Returns the ends of the node's logs once a quarter of them are far behind.
+/// Returns the ends of the node's logs once a quarter of them need a snapshot.
 async fn ends_if_behind(stage: &Stage<'_>, node: &Node) -> Result<Indexes, String> {
     let ends = indexes(node, "last_log_index").await;
-    let theirs = indexes(stage.cluster.node(node.number + 1), "applied_index").await;
-    let is_behind = |(shard, end): &(&u64, &u64)| theirs.get(shard).is_some_and(|applied| *applied >= *end + LAG_MIN);
-    let shared = ends.keys().filter(|shard| theirs.contains_key(shard)).count();
-    match ends.iter().filter(is_behind).count() >= shared.div_ceil(4).max(1) {
+    let others = stage.cluster.nodes().iter().filter(|other| other.number != node.number);
+    let firsts = join_all(others.map(|other| indexes(other, "first_log_index"))).await;
+    let behind = ends.iter().filter(|(shard, end)| needs_snapshot(**shard, **end, &firsts)).count();
+    match behind >= ends.len().div_ceil(4).max(1) {
         true => Ok(ends),
         false => Err(format!("the load has written too little for {} to need snapshots", node.name)),
     }
+}
+
+/// True if no other replica has the entry after `end`. Any of them may lead when the node returns.
+fn needs_snapshot(shard: u64, end: u64, firsts: &[Indexes]) -> bool {
+    firsts.iter().filter_map(|firsts| firsts.get(&shard)).min().is_some_and(|first| *first > end + 1)
 }
 
 /// A field of each shard that the node has a replica of. Empty if the node does not answer.
@@ -79,6 +80,14 @@ fn begun(log: &str) -> Vec<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn snapshot_is_needed_once_every_other_replica_has_dropped_the_next_entry() {
+        let needs = |firsts: [u64; 2]| needs_snapshot(1, 10, &firsts.map(|first| [(1, first)].into()));
+        assert!(needs([12, 50]));
+        assert!(!needs([11, 50]) && !needs([50, 0]));
+        assert!(!needs_snapshot(1, 10, &[[(2, 50)].into(), Indexes::new()]), "no other replica has answered");
+    }
 
     #[test]
     fn installation_lasts_from_its_log_line_until_the_replica_has_a_later_state() {

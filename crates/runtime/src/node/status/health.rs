@@ -83,6 +83,7 @@ fn shard_status(placement: &Placement, owner: Option<NodeId>, host: Option<Arc<S
         owner,
         term: host.as_ref().map_or(0, |h| h.leadership().term),
         applied_index: lag.as_ref().map(|l| l.applied_index),
+        first_log_index: host.as_ref().map(|h| h.group().purged_index().map_or(0, |purged| purged + 1)),
         last_log_index: lag.as_ref().map(|l| l.last_log_index),
         outbox: host.as_ref().map_or(0, |h| h.machine().outbox_len()),
         active_entities: host.as_ref().map_or(0, |h| h.active_entities()),
