@@ -15,6 +15,7 @@ mod feed;
 mod hooks;
 mod queues;
 mod runs;
+mod sales;
 mod staff;
 mod tokens;
 mod webhooks;
@@ -39,7 +40,7 @@ use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 const WORLDS_SHARE: f64 = 0.85;
 /// The time that a healed cluster has for the work in progress of a load, and again for each check.
 const ENDS_WITHIN: Duration = Duration::from_secs(180);
-/// The same for erasures, staff and backorders. They wait for orders, and a lost gateway response is retried minutes later.
+/// The same for erasures, staff, backorders and sales. They wait for orders, and a lost gateway response is retried minutes later.
 const ERASED_WITHIN: Duration = Duration::from_secs(1_200);
 
 /// The loads of one world.
@@ -63,9 +64,10 @@ enum Load {
     Tokens(Tokens),
     /// It checks while it runs.
     Attempts,
-    /// So do these two.
+    /// So do these three.
     Staff,
     Backorders,
+    Sales,
     Hooks,
     Webhooks,
 }
@@ -75,7 +77,7 @@ impl Loads {
     pub async fn start(world: &Arc<World>, seed: u64) -> Self {
         let names = [client::COUNTERS, documents::COUNTERS, queues::COUNTERS, runs::COUNTERS, erasure::COUNTERS];
         names.concat().iter().chain(feed::COUNTERS).chain(staff::COUNTERS).for_each(|name| counters::declare(name));
-        backorders::COUNTERS.iter().for_each(|name| counters::declare(name));
+        backorders::COUNTERS.iter().chain(sales::COUNTERS).for_each(|name| counters::declare(name));
         let (mut random, stop, mut all) = (StdRng::seed_from_u64(seed ^ 0x10AD), CancellationToken::new(), Vec::new());
         // The feed is first, because it must be on before the other loads write.
         for (name, load) in [
@@ -90,12 +92,14 @@ impl Loads {
             ("HOOKS", Load::Hooks),
             ("WEBHOOKS", Load::Webhooks),
             ("BACKORDERS", Load::Backorders),
+            ("SALES", Load::Sales),
         ] {
             let client = Arc::new(Client::new(world, name.to_owned(), random.random(), stop.clone()));
             let is_chosen = match load {
                 Load::Attempts => world.settings.is_planned,
                 Load::Staff => seed % 5 == 2,
                 Load::Backorders => seed % 5 == 3,
+                Load::Sales => seed % 5 == 4,
                 Load::Webhooks => seed % 4 == 1,
                 _ => random.random_bool(WORLDS_SHARE),
             };
@@ -120,7 +124,7 @@ impl Loads {
     /// Waits for the end of each load, and checks it. Call it when the cluster has settled.
     pub async fn check(&mut self) {
         let checks = self.all.iter_mut().map(|Running { load, client, task }| async move {
-            let has_orders = matches!(**load, Load::Erasure(_) | Load::Staff | Load::Backorders);
+            let has_orders = matches!(**load, Load::Erasure(_) | Load::Staff | Load::Backorders | Load::Sales);
             let time = if has_orders { ERASED_WITHIN } else { ENDS_WITHIN };
             within(time, client, async { _ = (&mut *task).await }).await;
             task.abort();
@@ -165,6 +169,7 @@ impl Load {
             Self::Attempts => attempts::run(&client).await,
             Self::Staff => staff::run(&client).await,
             Self::Backorders => backorders::run(&client).await,
+            Self::Sales => sales::run(&client).await,
             Self::Hooks => hooks::run(&client).await,
             Self::Webhooks => webhooks::run(&client).await,
         }
@@ -180,7 +185,7 @@ impl Load {
             Self::Hooks => hooks::check(client).await,
             Self::Webhooks => webhooks::check(client).await,
             // The feed's check needs the writes of all other loads.
-            Self::Feed(_) | Self::Attempts | Self::Staff | Self::Backorders => {}
+            Self::Feed(_) | Self::Attempts | Self::Staff | Self::Backorders | Self::Sales => {}
         }
     }
 
@@ -193,7 +198,7 @@ impl Load {
             Self::Feed(load) => load.check_restored(client).await,
             Self::Webhooks => webhooks::check_restored(client).await,
             // A backup has no tokens.
-            Self::Tokens(_) | Self::Attempts | Self::Hooks | Self::Staff | Self::Backorders => {}
+            Self::Tokens(_) | Self::Attempts | Self::Hooks | Self::Staff | Self::Backorders | Self::Sales => {}
         }
     }
 }
