@@ -50,44 +50,46 @@ impl Basket {
 
     /// Ends a round. Returns the owner's answer, unless it must wait for a claim, and its tells to the stocks.
     pub fn conclude(&self, grants: &[Grant]) -> (Option<Answer>, Vec<Effect>) {
-        let mut legs = self.legs.iter().zip(grants).zip(0..);
-        let Some(((leg, grant), done)) = legs.find(|((_, grant), _)| !matches!(grant, Grant::Held | Grant::Queued))
-        else {
-            return self.all_granted(grants);
-        };
-        let later = legs.map(|(leg, _)| leg).filter(|(_, grant)| !matches!(grant, Grant::Missed | Grant::Refused(_)));
-        match grant {
-            Grant::Refused(refusal) => {
+        let granted = grants.iter().take_while(|grant| matches!(grant, Grant::Held | Grant::Queued)).count();
+        let mut queued = (0..granted).filter(|at| grants[*at] == Grant::Queued);
+        match (grants.get(granted), queued.next(), queued.next()) {
+            (Some(Grant::Refused(refusal)), ..) => {
                 let undo = |leg: &Leg| self.tell(leg, Step::Undo { quantity: leg.quantity, is_committed: false });
-                let refused = Answer::Refused { done, sku: leg.sku.clone(), refusal: refusal.clone() };
-                (Some(refused), later.map(|(leg, _)| undo(leg)).collect())
+                let (done, sku) = (self.wanted(granted).leg, self.legs[granted].sku.clone());
+                let refused = Answer::Refused { done, sku, refusal: refusal.clone() };
+                (Some(refused), self.granted_from(granted, grants).map(undo).collect())
             }
-            Grant::Waits => (None, Vec::new()),
+            (Some(Grant::Waits), ..) => (None, Vec::new()),
             // The reply is lost. A claim would make the only leg tentative, and nobody would keep it.
-            _ if self.legs.len() == 1 => (None, vec![self.try_all()]),
-            _ => {
-                let step = if self.is_exclusive { Step::Claim } else { Step::ClaimShared };
-                let claim = self.tell(leg, step(self.wanted(usize::from(done))));
-                (None, later.map(|(leg, _)| self.tell(leg, Step::Release)).chain([claim]).collect())
+            (Some(_), ..) if self.legs.len() == 1 => (None, vec![self.try_all()]),
+            (_, Some(first), Some(_)) if !self.is_exclusive => (None, self.claim(first, Step::Claim, grants)),
+            (Some(_), ..) if self.is_exclusive => (None, self.claim(granted, Step::Claim, grants)),
+            (Some(_), ..) => (None, self.claim(granted, Step::ClaimShared, grants)),
+            (None, Some(first), _) => {
+                let (done, sku) = (self.wanted(first).leg, self.legs[first].sku.clone());
+                (Some(Answer::Backordered { done, sku }), Vec::new())
             }
+            (None, None, _) => (Some(Answer::Reserved), self.keep()),
         }
     }
 
-    fn all_granted(&self, grants: &[Grant]) -> (Option<Answer>, Vec<Effect>) {
-        let legs = self.legs.iter().zip(grants).zip(0_u16..);
-        let queued: Vec<_> = legs.filter(|((_, grant), _)| **grant == Grant::Queued).collect();
-        if let (&[((first, _), at), _, ..], false) = (&queued[..], self.is_exclusive) {
-            // The claim follows the release at once, so the order keeps its turn.
-            let releases = self.legs[usize::from(at)..].iter().map(|leg| self.tell(leg, Step::Release));
-            return (None, releases.chain([self.tell(first, Step::Claim(self.wanted(usize::from(at))))]).collect());
-        }
-        if let Some(&((leg, _), done)) = queued.first() {
-            return (Some(Answer::Backordered { done, sku: leg.sku.clone() }), Vec::new());
-        }
+    /// Releases the legs from `at` on, and claims that one. The claim follows at once, so the owner keeps its turn.
+    fn claim(&self, at: usize, step: fn(Wanted) -> Step, grants: &[Grant]) -> Vec<Effect> {
+        let releases = self.granted_from(at, grants).map(|leg| self.tell(leg, Step::Release));
+        releases.chain([self.tell(&self.legs[at], step(self.wanted(at)))]).collect()
+    }
+
+    /// The legs from `first` on that may have units or a place in a queue.
+    fn granted_from(&self, first: usize, grants: &[Grant]) -> impl Iterator<Item = &Leg> {
+        let legs = self.legs.iter().zip(grants).skip(first);
+        legs.filter(|(_, grant)| !matches!(grant, Grant::Missed | Grant::Refused(_))).map(|(leg, _)| leg)
+    }
+
+    fn keep(&self) -> Vec<Effect> {
         // An order usually commits at once, and keeps its units itself if its payment is slow. A resize ends an addition.
         let must_keep = matches!(self.owner, Owner::Reservation(_)) && self.legs.len() > 1;
         let kept = if must_keep { &self.legs[..] } else { &[] };
-        (Some(Answer::Reserved), kept.iter().map(|leg| tell(&leg.sku, &Command::Keep(self.owner.clone()))).collect())
+        kept.iter().map(|leg| tell(&leg.sku, &Command::Keep(self.owner.clone()))).collect()
     }
 
     fn tell(&self, leg: &Leg, step: Step) -> Effect {

@@ -70,8 +70,9 @@ impl StockDraft<'_> {
     pub(super) fn try_leg(&mut self, claim: Claim) -> Grant {
         let held = self.state.open.get(&claim.owner).unwrap_or(0);
         let Wanted { quantity, may_wait, .. } = claim.wanted;
-        // A place in the queue costs the units of a cart, and a release could not give those back.
-        let would_lose_units = claim.kind != Kind::Final
+        // A place in the queue costs the units of a cart, and a release could not give those back. An order that takes
+        // exclusive places accepts that, because a claim for each of its legs would take quadratic time.
+        let would_lose_units = claim.kind == Kind::Shared
             && (1..quantity).contains(&held)
             && self.state.admit(quantity - held, may_wait) == Admission::Wait;
         let grant = if would_lose_units { Grant::Missed } else { self.grant_in_turn(&claim) };

@@ -170,6 +170,29 @@ fn order_that_raises_every_line_of_its_cart_needs_one_round() {
 }
 
 #[test]
+fn messages_of_a_raised_cart_that_must_wait_grow_with_its_lines_and_no_faster() {
+    let per_line = [20, 200].map(|lines| {
+        let skus: Vec<_> = (0..lines).map(|at| format!("sku-{at:03}")).collect();
+        let skus: Vec<_> = skus.iter().map(String::as_str).collect();
+        let mut world = World::new();
+        for sku in &skus {
+            world.supply(sku, &Command::Put { on_hand: 1, backorder_limit: 10 }).expect("put");
+        }
+        let items = skus.iter().map(|sku| Leg { sku: (*sku).into(), quantity: 1 }).collect();
+        let hold = reservation::Command::Hold(NewReservation { items, ttl_ms: 900_000 });
+        world.ask::<Reservation>("res_1", &hold).expect("new");
+        world.settle(Mood::Approve);
+        place(&mut world, "ord_1", &skus, 2, json!({"reservation": "res_1", "backorder": true}));
+        let messages = count_messages(&mut world);
+        assert_eq!(world.order("ord_1").status, Status::Backordered);
+        assert!(skus.iter().all(|sku| world.levels(sku).backordered == 2));
+        messages / lines
+    });
+    // Each stock gets a take-over, four tries and a keep.
+    assert_eq!(per_line, [6, 6]);
+}
+
+#[test]
 fn try_holds_finally_at_the_limit_of_tentative_owners() {
     let mut state = stock_with(1_000);
     for number in 0..TENTATIVE_MAX + 10 {
