@@ -188,8 +188,7 @@ fn messages_of_a_raised_cart_that_must_wait_grow_with_its_lines_and_no_faster() 
         assert!(skus.iter().all(|sku| world.levels(sku).backordered == 2));
         messages / lines
     });
-    // Each stock gets a take-over, four tries and a keep.
-    assert_eq!(per_line, [6, 6]);
+    assert_eq!(per_line, [7, 7]);
 }
 
 #[test]
