@@ -89,14 +89,18 @@ pub async fn ignoring_hooks<T, Claimed: Future<Output = Result<T, Problem>>>(
     body: Bytes,
     claim: impl Fn(Bytes) -> Claimed,
 ) -> Result<T, Problem> {
-    let without_hooks = conditions.key.as_ref().and_then(|_| hooks::removed_from(&body));
-    if let Some(without_hooks) = without_hooks.filter(|_| api.cluster.supports(Feature::KeysWithoutHooks)) {
-        match Box::pin(claim(without_hooks.into())).await {
-            Err(problem) if problem.code == Code::IdempotencyKeyReused => {}
-            claimed => return claimed,
-        }
+    let Some(without_hooks) = conditions.key.as_ref().and_then(|_| hooks::removed_from(&body)) else {
+        return claim(body).await;
+    };
+    // A node that has just started may not know of the feature yet, although another node has used it for this key.
+    let (first, second) = match api.cluster.supports(Feature::KeysWithoutHooks) {
+        true => (without_hooks.into(), body),
+        false => (body, without_hooks.into()),
+    };
+    match Box::pin(claim(first)).await {
+        Err(problem) if problem.code == Code::IdempotencyKeyReused => Box::pin(claim(second)).await,
+        claimed => claimed,
     }
-    claim(body).await
 }
 
 /// Like [`claim`], for a request that creates one task in `queue`. A key with the prefix of that queue is not reserved
