@@ -175,6 +175,17 @@ async fn added_field_moves_its_shard_to_the_new_build_and_reaches_every_replica(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn reader_gets_all_its_fields_from_an_owner_that_knows_of_no_later_build() {
+    let (nodes, [owner, canary, _]) = canary::<WithRating, First>().await;
+    nodes.node(owner).take_shards(PATIENCE).await.expect("the build with the field owns the shard");
+    nodes.node(owner).entity::<WithRating>("ada").ask(Command::Set(rated("Ada", Some(5)))).await.expect("it decides");
+    nodes.node(canary).take_shards(PATIENCE).await.expect("the build without the field owns the shard");
+    assert_eq!(state::<WithRating>(nodes.node(owner), Consistency::Linearizable).await, rated("Ada", Some(5)));
+    assert_eq!(state::<First>(nodes.node(canary), Consistency::Linearizable).await, plain("Ada"));
+    nodes.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn removed_field_is_ignored_in_commands_and_timers() {
     let (mut nodes, [owner, canary, third]) = canary::<WithRating, First>().await;
     nodes.node(canary).take_shards(PATIENCE).await.expect("the new build owns the shard");

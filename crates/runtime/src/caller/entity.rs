@@ -3,6 +3,7 @@
 use super::{Answer, AskError, AskOptions, History, Snapshot, Step};
 use crate::{
     admission::{self, Door, Work},
+    replica::registry::partial,
     request::{
         CausalChain, Cause, CommandReply, CommandRequest, Consistency, Idempotency, Query, QueryReply, QueryRequest,
         StoredState, Unavailable,
@@ -91,8 +92,8 @@ impl<E: Entity> Call<'_, E> {
         consistency: Consistency,
     ) -> Result<Snapshot<E::State>, Unavailable> {
         let StoredState { state, version, applied_index, .. } = stored;
-        let decode = |state: Versioned| guard("decode", E::TYPE, || codec::decode_as::<E, _>("state", &state.bytes));
-        let state = match state.filter(|state| state.version == E::STATE_VERSION).map(decode) {
+        let decode = |bytes: &[u8]| guard("decode", E::TYPE, || codec::decode_as::<E, _>("state", bytes));
+        let state = match state.as_ref().and_then(partial::own_state::<E>).map(decode) {
             Some(Ok(Ok(state))) => state,
             // The entity has no events, or the owner runs another build, or cannot encode the state.
             _ => Box::pin(self.refold(version, consistency)).await?,

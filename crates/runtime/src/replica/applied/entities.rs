@@ -16,7 +16,7 @@ pub use writer::EntityWriter;
 use crate::replica::{
     entry::{KeyRef, VersionedRef},
     options::ENTITY_BYTES,
-    registry::{EntityType, Registry, State, partial},
+    registry::{EntityType, State, partial},
     rows::{decode, encode, encode_in_buffer},
 };
 use bytes::Bytes;
@@ -82,9 +82,11 @@ impl Entity {
         Ok(Some((version, bytes)))
     }
 
-    /// Its state, unless a caller with a later build may find more in the events.
-    pub(in crate::replica) fn state_for_callers(&self, registry: &Registry) -> Option<&State> {
-        self.state.as_ref().filter(|_| self.loss.is_none() || !registry.has_successor())
+    /// NOTHING-IS-DROPPED: marks an encoded state for a caller, whose build may find more in the events.
+    pub(in crate::replica) fn marked_for_caller(&self, entity_type: &dyn EntityType, state: Versioned) -> Versioned {
+        let Some(loss) = self.loss else { return state };
+        let code = partial::code_of(entity_type.rust_type().1);
+        partial::marked(&state.bytes, code, loss)
     }
 
     /// Its encoded record, with the result of [`Entity::save`]. Callers leave out a state that cannot be encoded.

@@ -78,9 +78,9 @@ fn listed_state(entities: EntityReader<'_>, entity_type: &str, id: &str) -> Resu
     let key = EntityKey::new(entity_type, id).map_err(|e| damaged(e.to_string()))?;
     let registered = entities.registry.entity_type(entity_type);
     entities.with_entity_without_rebuild(&key, |entity| {
-        match (registered, entity.state_for_callers(entities.registry)) {
-            (Some(registered), Some(state)) => Ok((entity.version, registered.save_listed(state).ok())),
-            _ => Ok((entity.version, None)),
-        }
+        let state = registered.zip(entity.state.as_ref()).and_then(|(registered, state)| {
+            Some(entity.marked_for_caller(&**registered, registered.save_listed(state).ok()?))
+        });
+        Ok((entity.version, state))
     })
 }

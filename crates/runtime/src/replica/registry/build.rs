@@ -57,7 +57,7 @@ impl Registry {
         }
     }
 
-    /// True if a later build has run in the cluster. It may have written states, and its callers may know more fields.
+    /// True if a later build has run in the cluster. It may have written states.
     pub(crate) fn has_successor(&self) -> bool {
         self.has_successor.load(Ordering::Relaxed)
     }

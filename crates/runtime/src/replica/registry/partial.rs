@@ -3,8 +3,8 @@
 //! NOTHING-IS-DROPPED: a value is decoded, encoded again, and compared with its bytes. That also works below `flatten`
 //! and `tag`, where serde does not report the fields that it ignores.
 //!
-//! A state that was folded from such events is stored with a *mark*, which names the executable. Every other one folds
-//! the events again.
+//! A state that was folded from such events is stored and sent with a *mark*, which names the executable. Every other one
+//! folds the events again.
 
 use crate::{replica::integrity::digest::EXECUTABLE, request::PartlyRead};
 use quorate_entity::{
@@ -72,13 +72,18 @@ pub fn mark(state: &mut Buffer, build: u64, loss: Loss) -> u16 {
     MARKED[loss as usize].1
 }
 
+/// Like [`mark`], for a state that is sent.
+pub fn marked(state: &[u8], build: u64, loss: Loss) -> Versioned {
+    Versioned { version: MARKED[loss as usize].1, bytes: [state, &build.to_le_bytes()].concat() }
+}
+
 /// The loss that a stored state is marked with.
 pub fn marked_loss(stored: &Versioned) -> Option<Loss> {
     MARKED.into_iter().find(|(_, version)| *version == stored.version).map(|(loss, _)| loss)
 }
 
 /// The bytes of a stored state, unless it has another version, or the mark of other code.
-pub(super) fn own_state<E: Entity>(stored: &Versioned) -> Option<&[u8]> {
+pub fn own_state<E: Entity>(stored: &Versioned) -> Option<&[u8]> {
     match marked_loss(stored) {
         Some(_) => stored.bytes.strip_suffix(&code_of(std::any::type_name::<E>()).to_le_bytes()),
         None => (stored.version == E::STATE_VERSION).then_some(&stored.bytes),

@@ -77,8 +77,10 @@ impl EntityWriter<'_> {
     pub fn encoded_state(&mut self, key: &EntityKey) -> Result<(u64, Option<Versioned>), Error> {
         let registry = self.registry;
         let entity = self.entity(key)?;
-        let state = match (registry.entity_type(&key.entity_type), entity.state_for_callers(registry)) {
-            (Some(entity_type), Some(state)) if entity.version > 0 => entity_type.save(state).ok(),
+        let state = match (registry.entity_type(&key.entity_type), &entity.state) {
+            (Some(entity_type), Some(state)) if entity.version > 0 => {
+                entity_type.save(state).ok().map(|state| entity.marked_for_caller(&**entity_type, state))
+            }
             _ => None,
         };
         Ok((entity.version, state))
