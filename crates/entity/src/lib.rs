@@ -72,6 +72,8 @@ pub trait Entity: Sized + Send + Sync + 'static {
     /// Version of the lists; 0 means that the type has none. Raise it whenever [`Entity::rows`] or the fields that it
     /// reads change. Each node then writes all rows again when it opens its replicas.
     const LISTS_VERSION: u16 = 0;
+    /// The names of the lists in [`Entity::rows`]. If it names any, a query for another list is an error.
+    const LISTS: &'static [&'static str] = &[];
     /// Only for Quorate's own types. Nodes answer each other's queries of lists if they agree on this version. It stays
     /// when a new [`Entity::LISTS_VERSION`] only changes [`Entity::list_source`], or only adds a list, which nobody may
     /// query until all nodes have it.

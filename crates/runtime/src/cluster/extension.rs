@@ -63,7 +63,7 @@ impl Extension<'_> {
         &self.registry.settings
     }
 
-    /// Registers an entity type. `tap` receives the decisions of its entities on this node.
+    /// Registers an entity type. `tap` receives the decisions of its entities on this node, after the type's earlier taps.
     pub fn tap<E: Entity>(&mut self, tap: Arc<dyn Tap<E>>) {
         self.registry.add_tap(tap);
     }

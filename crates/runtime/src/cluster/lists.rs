@@ -117,11 +117,31 @@ impl Listing {
         }
     }
 
+    /// The reason why this query can find no entity of an app's type.
+    fn mistake<E: Entity>(&self) -> Option<String> {
+        let (name, (start, end)) = (E::TYPE, (self.orders.start(), self.orders.end()));
+        let is_unknown = |list: &&str| !E::LISTS.is_empty() && !E::LISTS.contains(list);
+        if E::LISTS_VERSION == 0 {
+            Some(format!("the type `{name}` has no lists; implement `rows`, and set `LISTS_VERSION` to 1"))
+        } else if let Some(list) = self.lists.iter().map(|(list, _)| list.as_str()).find(is_unknown) {
+            Some(format!("the type `{name}` has no list `{list}`; its `LISTS` are {}", E::LISTS.join(", ")))
+        } else if start > end {
+            Some(format!("the range {start}..={end} is empty; with `newest_first`, the later time comes first"))
+        } else {
+            None
+        }
+    }
+
     pub(super) async fn search<E: Entity, F: Fn(&E::State) -> bool>(
         &self,
         cluster: &Cluster,
         mut keep: F,
     ) -> Result<Searched<E::State>, Unavailable> {
+        if !E::IS_BUILT_IN
+            && let Some(detail) = self.mistake::<E>()
+        {
+            return Err(Unavailable::Invalid { detail });
+        }
         let (router, timeout) = cluster.way().await?;
         let work = Work { verb: "list", name: E::TYPE, group: None };
         let _step = Step::begin(&cluster.node().door, cluster.is_client, &router, work, timeout).await?;

@@ -19,7 +19,7 @@ use quorate_entity::{ASK_TAG_BYTES_MAX, ASKS_MAX, Asks, Effect, Entity, EntityKe
 use quorate_net::__private::supervision::{Backoff, guard};
 use serde::de::DeserializeOwned;
 use std::{
-    any::TypeId,
+    any::{Any, TypeId},
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::{Arc, atomic::AtomicBool},
 };
@@ -73,13 +73,14 @@ impl Registry {
         self.add::<E>(None);
     }
 
-    /// Adds a tap for the decisions of an entity type.
+    /// Adds a tap for the decisions of an entity type. It runs after those that the type has.
     pub fn add_tap<E: Entity>(&mut self, tap: Arc<dyn Tap<E>>) {
         self.add(Some(tap));
     }
 
     fn add<E: Entity>(&mut self, tap: Option<Arc<dyn Tap<E>>>) {
-        let added = Typed::<E>::new(tap);
+        let known = self.types.get(E::TYPE).and_then(|known| (&**known as &dyn Any).downcast_ref::<Typed<E>>());
+        let added = Typed::<E>::new(known.into_iter().flat_map(|known| known.taps.clone()).chain(tap).collect());
         let (id, second) = added.rust_type();
         let before = self.types.insert(E::TYPE, Arc::new(added)).map(|before| before.rust_type());
         if let Some((_, first)) = before.filter(|(before, _)| *before != id) {

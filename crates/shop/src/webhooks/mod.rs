@@ -66,6 +66,10 @@ const ANNOUNCE_RETRY: Retry =
 /// because their events are sent. The queues can be changed afterwards, under the names from
 /// `delivery::handler`. An `https` receiver needs a certificate signed by an authority in `trust`.
 pub fn register(mut builder: Builder, trust: Trust) -> Builder {
+    // Further taps would announce each event again.
+    if builder.has_entity::<Announcement>() {
+        return builder;
+    }
     let queue = TaskQueue { concurrency: Some(CONCURRENCY), retry: RETRY, ..TaskQueue::default() };
     for slot in 0..ENDPOINTS_MAX {
         builder = builder.task_queue(&delivery::handler(slot), queue.clone());

@@ -37,7 +37,7 @@ pub struct Accepted {
 ///
 /// NO-SILENT-DEATH: the functions that encode or decode a single value return a panic as an error. Call all others that
 /// reach the app's code in a `supervision::guard`.
-pub trait EntityType: Send + Sync + 'static {
+pub trait EntityType: Any + Send + Sync {
     fn name(&self) -> &'static str;
     /// Id and name of the Rust type that implements it.
     fn rust_type(&self) -> (TypeId, &'static str);

@@ -28,14 +28,14 @@ use std::{
 };
 
 pub(super) struct Typed<E> {
-    tap: Option<Arc<dyn Tap<E>>>,
+    pub taps: Vec<Arc<dyn Tap<E>>>,
     usage: partial::Usage,
     _entity: PhantomData<fn() -> E>,
 }
 
 impl<E: Entity> Typed<E> {
-    pub fn new(tap: Option<Arc<dyn Tap<E>>>) -> Self {
-        Self { tap, usage: partial::Usage::default(), _entity: PhantomData }
+    pub fn new(taps: Vec<Arc<dyn Tap<E>>>) -> Self {
+        Self { taps, usage: partial::Usage::default(), _entity: PhantomData }
     }
 
     fn state<'a>(&self, state: &'a State) -> Result<&'a E::State, codec::Error> {
@@ -101,7 +101,7 @@ impl<E: Entity> EntityType for Typed<E> {
     }
 
     fn has_tap(&self) -> bool {
-        self.tap.is_some()
+        !self.taps.is_empty()
     }
 
     fn exists(&self, state: &State, now_ms: u64) -> bool {
@@ -186,7 +186,7 @@ impl<E: Entity> EntityType for Typed<E> {
                 Ok(Decided::Reject(rejection.to_vec()))
             }
             Decision::Accept { mut events, mut effects, reply } => {
-                if let Some(tap) = self.tap.as_ref().filter(|_| !events.is_empty()) {
+                for tap in self.taps.iter().filter(|_| !events.is_empty()) {
                     effects.extend(tap.effects(&Tapped { context, state, events: &events }));
                 }
                 let mut encoded = EncodedEvents::new(E::EVENT_VERSION);
