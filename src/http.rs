@@ -1,6 +1,7 @@
 //! The types with which a program adds its own routes to those of a node. docs/rust/embedding-http.md is the guide.
 
-pub use quorate_http::{Api, App, Draining, IdempotencyKey, Options, RouteGroup};
+pub use axum;
+pub use quorate_http::{Api, App, Draining, IdempotencyKey, Options, RouteGroup, auth::Caller, utoipa};
 
 /// The access tokens in [`Options`].
 pub mod auth {

@@ -107,7 +107,7 @@ pub use cluster::{
 };
 pub use config::Config;
 pub use entity::{Context, Decision, Draft, Effect, Entity, Published};
-pub use quorate_telemetry::Traceparent;
+pub use quorate_telemetry::{Traceparent, facade as metrics};
 pub use quorate_testing as testing;
 
 /// Runs the Rust block of the README.

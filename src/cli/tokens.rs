@@ -40,8 +40,8 @@ enum Command {
         /// Each role includes those before it
         #[arg(long, value_parser = Role::ALL.map(Role::name))]
         role: String,
-        /// Allow only this: queues:NAME, workflows:KIND, actors:KIND, documents:COLLECTION or checkout. A name may end
-        /// in `*`; the flag may be repeated
+        /// Allow only this: queues:NAME, workflows:KIND, actors:KIND, documents:COLLECTION, app:NAME or checkout. A name
+        /// may end in `*`; the flag may be repeated
         #[arg(long, value_name = "SCOPE", value_parser = scope)]
         only: Vec<String>,
         #[command(flatten)]

@@ -5,6 +5,8 @@ use super::{
     backup::{Salvage, SalvageError},
 };
 use crate::config::{Config, Loaded};
+#[cfg(feature = "http")]
+use quorate_http::__private::OwnApp;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     io,
@@ -30,7 +32,7 @@ struct Parts {
     is_whole: bool,
     at_start: Vec<AtStart>,
     #[cfg(feature = "http")]
-    routes: quorate_http::App,
+    routes: Vec<OwnApp>,
 }
 
 type Change = Arc<dyn Fn(&mut Config) + Send + Sync>;
@@ -50,10 +52,34 @@ impl Builder {
     }
 
     /// Adds routes to the node's own, with their description and console pages. They require `http.tokens` like all
-    /// routes of the node, and their errors are problems. Handlers can take `State<Cluster>`.
+    /// routes of the node. Handlers can take `State<Cluster>` and [`Caller`](crate::http::Caller).
+    ///
+    /// ```
+    /// use axum::{Router, routing::get};
+    /// use quorate::{http::{App, Caller}, prelude::*};
+    ///
+    /// let routes = Router::new().route("/v1/me", get(async |caller: Caller| caller.name().to_owned()));
+    /// let builder = Cluster::in_memory(1).routes(App { routes, ..App::default() });
+    /// ```
     #[cfg(feature = "http")]
     pub fn routes(mut self, routes: quorate_http::App) -> Self {
-        self.parts.routes = std::mem::take(&mut self.parts.routes).and(routes);
+        self.parts.routes.push(OwnApp { app: routes, scope: None });
+        self
+    }
+
+    /// Like [`Builder::routes`]. A token with the scope `app:NAME` may use these routes, too, unless they are for
+    /// administration.
+    ///
+    /// ```
+    /// use axum::{Router, routing::post};
+    /// use quorate::{http::App, prelude::*};
+    ///
+    /// let routes = Router::new().route("/v1/reviews", post(async || "thank you"));
+    /// let builder = Cluster::in_memory(1).scoped_routes("reviews", App { routes, ..App::default() });
+    /// ```
+    #[cfg(feature = "http")]
+    pub fn scoped_routes(mut self, name: &str, routes: quorate_http::App) -> Self {
+        self.parts.routes.push(OwnApp { app: routes, scope: Some(name.into()) });
         self
     }
 
@@ -254,6 +280,7 @@ impl Builder {
             // Before the first thing is counted.
             quorate_telemetry::metrics();
             let mounted = super::routes::Mounted::new(&runtime, config, routes);
+            mounted.check().map_err(StartError::Config)?;
             *runtime.attachment() = Some(Box::new(mounted));
         }
         Ok(runtime)

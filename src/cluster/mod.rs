@@ -5,6 +5,8 @@ mod app;
 mod builder;
 mod handle;
 #[cfg(feature = "http")]
+mod overlay;
+#[cfg(feature = "http")]
 mod routes;
 #[cfg(feature = "http")]
 pub(crate) mod serve;

@@ -1,17 +1,23 @@
 //! The HTTP routes of a node: its own, and those of the registered apps.
 
-use super::{AppBuilder, Cluster};
+use super::{AppBuilder, Cluster, overlay::overlay};
 use crate::config::Config;
 use axum::{Router, extract::FromRef};
-use quorate_http::{__private::ScopedRoute, Api, App, Interface, RouteGroup};
-use std::sync::LazyLock;
+use quorate_http::{
+    __private::{OwnApp, ScopedRoute},
+    Api, App, Interface, RouteGroup,
+};
+use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::LazyLock,
+};
 
 /// The parts of the HTTP interface that a node gets from its builder.
 #[derive(Default)]
 pub(super) struct Mounted {
     pub config: Config,
     /// The routes of the program's own apps.
-    own: App,
+    own: Vec<OwnApp>,
     #[cfg(feature = "shop")]
     has_shop: bool,
     #[cfg(feature = "work")]
@@ -22,7 +28,7 @@ pub(super) struct Mounted {
 
 impl Mounted {
     /// The routes of an included app follow its entities, so it does not matter which function has registered them.
-    pub fn new(runtime: &AppBuilder, config: Config, own: App) -> Self {
+    pub fn new(runtime: &AppBuilder, config: Config, own: Vec<OwnApp>) -> Self {
         Self {
             erasures: crate::erasure::app(runtime, &config),
             config,
@@ -32,6 +38,24 @@ impl Mounted {
             #[cfg(feature = "work")]
             has_work: crate::work::is_registered(runtime),
         }
+    }
+
+    /// Refuses own routes that the router could not be built with.
+    pub fn check(&self) -> Result<(), String> {
+        for scope in self.own.iter().filter_map(|own| own.scope.as_deref()) {
+            if scope.ends_with('*') || quorate_http::__private::check_scope(&format!("app:{scope}")).is_err() {
+                return Err(format!("the scope {scope:?} must have 1 to 64 letters, digits, `_`, `.` or `-`"));
+            }
+        }
+        if self.own.is_empty() {
+            return Ok(());
+        }
+        // axum has no other way to compare the routes of two routers.
+        let merge = || self.own.iter().map(|own| own.app.clone()).chain(self.apps()).reduce(App::and);
+        catch_unwind(AssertUnwindSafe(merge)).map(drop).map_err(|panic| {
+            let why = panic.downcast_ref::<String>().map_or("two routes overlap", String::as_str);
+            format!("`Builder::routes`: {why}. To replace a route of the node, pass yours to `Cluster::serve` or `Program::routes`")
+        })
     }
 
     fn scoped_routes(&self) -> Vec<ScopedRoute> {
@@ -46,7 +70,6 @@ impl Mounted {
 
     fn apps(&self) -> impl Iterator<Item = App> {
         let apps = [
-            Some(self.own.clone()),
             #[cfg(feature = "shop")]
             self.has_shop.then(|| quorate_shop::app(&self.config.gateway)),
             #[cfg(feature = "work")]
@@ -103,7 +126,7 @@ impl Cluster {
         let node = interface.routes(&RouteGroup::ALL);
         #[cfg(feature = "grpc")]
         let node = quorate_grpc::add_to(node, limits);
-        own.clone().fallback_service(node.fallback_service(own))
+        overlay(own, node)
     }
 
     fn interface(&self, options: &quorate_http::Options) -> Interface {
@@ -118,6 +141,7 @@ impl Cluster {
         if options.tokens == own.tokens {
             interface = interface.with_stored_tokens(mounted.scoped_routes());
         }
+        let interface = mounted.own.iter().cloned().fold(interface, Interface::own_app);
         mounted.apps().fold(interface, Interface::app)
     }
 
@@ -132,37 +156,5 @@ impl Cluster {
 impl FromRef<Api> for Cluster {
     fn from_ref(api: &Api) -> Self {
         Self(api.cluster.clone())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use axum::{
-        body::Body,
-        extract::Path,
-        http::{Request, StatusCode},
-        routing::get,
-    };
-    use tower::ServiceExt;
-
-    #[tokio::test]
-    async fn own_routes_come_first_and_the_own_fallback_last() {
-        let cluster = Cluster::in_memory(1).start().await.expect("it starts");
-        let own = Router::new()
-            .route("/metrics", get(|| async { StatusCode::ACCEPTED }))
-            .route(
-                "/status/{code}",
-                get(|Path(code): Path<u16>| async move { StatusCode::from_u16(code).expect("valid") }),
-            )
-            .fallback(|| async { StatusCode::IM_A_TEAPOT });
-        let router = cluster.router_around(own);
-        let expected =
-            [("/metrics", 202), ("/status/402", 402), ("/readyz", 200), ("/problems/conflict", 200), ("/", 418)];
-        for (path, status) in expected {
-            let request = Request::get(path).body(Body::empty()).expect("a request");
-            assert_eq!(router.clone().oneshot(request).await.expect("infallible").status(), status, "{path}");
-        }
-        cluster.shutdown().await;
     }
 }

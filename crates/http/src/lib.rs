@@ -43,6 +43,7 @@ pub use api::{body, conditions, lists, resource, sse, table};
 pub use options::{Options, tls};
 pub use routes::{App, Routes};
 pub use server::serve;
+pub use utoipa;
 
 /// For Quorate's own crates. It is no API, and may change in any release.
 #[doc(hidden)]
@@ -52,13 +53,18 @@ pub mod __private {
         auth::scoped::{Scope, ScopedRoute, Target},
         middleware::{memory::hold_until_sent, request::counted},
         options::tokens::{check_name as check_token_name, hash as token_hash},
+        routes::OwnApp,
     };
 }
 
-use auth::{Guard, scoped::ScopedRoute};
-use axum::Router;
+use auth::{
+    Guard,
+    scoped::{OwnRoute, ScopedRoute},
+};
+use axum::{Extension, Router, middleware::map_response};
 use middleware::{fallback, request};
 use quorate_runtime::Cluster;
+use routes::OwnApp;
 use serde_json::Value;
 use std::sync::LazyLock;
 
@@ -89,6 +95,7 @@ pub struct Interface {
     options: Options,
     config: Value,
     app: App,
+    own: Vec<OwnApp>,
     body_memory: body::Memory,
     shares_access: bool,
     /// `None` if the tokens that the cluster stores do not count.
@@ -104,6 +111,7 @@ impl Interface {
             options,
             config: Value::Null,
             app: App::default(),
+            own: Vec::new(),
             body_memory,
             shares_access: false,
             scoped_routes: None,
@@ -136,6 +144,14 @@ impl Interface {
         Self { app: self.app.and(app), ..self }
     }
 
+    /// Adds the routes of an app of the program that embeds the node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn own_app(mut self, own: OwnApp) -> Self {
+        self.own.push(own);
+        self
+    }
+
     /// The limits of request bodies, for services beside the routes. They share the memory.
     pub fn body_limits(&self) -> body::Limits {
         body::Limits::of(&self.options, self.body_memory.clone())
@@ -145,7 +161,7 @@ impl Interface {
     pub fn router(self) -> Router {
         let home = console::redirect().into_router();
         let routes = self.merged(&RouteGroup::ALL).merge(home).fallback(fallback::route_not_found);
-        self.finish(routes)
+        self.finish(routes, &RouteGroup::ALL)
     }
 
     /// The routes of these groups without a fallback, for an app that answers all other paths itself.
@@ -153,7 +169,7 @@ impl Interface {
         // The other groups give no access to data.
         self.shares_access &= groups.contains(&RouteGroup::App) || groups.contains(&RouteGroup::Admin);
         let routes = self.merged(groups);
-        self.finish(routes)
+        self.finish(routes, groups)
     }
 
     fn merged(&self, groups: &[RouteGroup]) -> Router<Api> {
@@ -172,12 +188,27 @@ impl Interface {
             RouteGroup::Admin => {
                 let admin =
                     admin::routes().and(feed::admin_routes()).into_router().merge(self.app.admin_routes.clone());
-                let local = axum::middleware::from_fn(auth::local::check);
-                let admin = if self.options.tokens.is_empty() { admin.route_layer(local) } else { admin };
-                admin.merge(console::routes())
+                self.for_operators(admin).merge(console::routes())
             }
             RouteGroup::Docs => openapi::documentation().into_router(),
         }
+    }
+
+    /// Without tokens, these routes answer only this machine.
+    fn for_operators(&self, routes: Router<Api>) -> Router<Api> {
+        let is_local = self.options.tokens.is_empty() && routes.has_routes();
+        if is_local { routes.route_layer(axum::middleware::from_fn(auth::local::check)) } else { routes }
+    }
+
+    /// The routes of the program's own apps in these groups. No scope allows administration.
+    fn own_routes(&self, groups: &[RouteGroup]) -> Vec<(Router<Api>, OwnRoute)> {
+        let parts = self.own.iter().flat_map(|OwnApp { app, scope }| {
+            let admin = self.for_operators(app.admin_routes.clone());
+            [(RouteGroup::App, app.routes.clone(), scope.clone()), (RouteGroup::Admin, admin, None)]
+        });
+        let mounted = parts.filter(|(group, routes, _)| groups.contains(group) && routes.has_routes());
+        let keep_errors = map_response(middleware::own::keep_errors);
+        mounted.map(|(_, routes, scope)| (routes.layer(keep_errors.clone()), OwnRoute(scope))).collect()
     }
 
     /// An app that publishes nothing may use `/v1/feed` for a route of its own.
@@ -185,11 +216,11 @@ impl Interface {
         !self.cluster.publishable_types().is_empty()
     }
 
-    fn finish(self, router: Router<Api>) -> Router {
+    fn finish(self, router: Router<Api>, groups: &[RouteGroup]) -> Router {
         // Before the first request is counted.
         quorate_telemetry::metrics();
-        let has_feed = self.has_feed();
-        let Self { cluster, options, config, app, body_memory, shares_access, scoped_routes } = self;
+        let (has_feed, own_routes) = (self.has_feed(), self.own_routes(groups));
+        let Self { cluster, options, config, app, own, body_memory, shares_access, scoped_routes } = self;
         server::watch_certificate(&cluster, &options.tls);
         let mut guard = Guard::of(&options.tokens);
         if let Some(routes) = scoped_routes {
@@ -198,11 +229,16 @@ impl Interface {
         let shared = shares_access.then(|| cluster.shared_settings().clone());
         let gate =
             request::Gate::new(cluster.phase(), &options, guard, shared, Some(cluster.clone()), body_memory.clone());
+        let scripts: Vec<_> = own.iter().flat_map(|own| &own.app.console).chain(&app.console).copied().collect();
+        let described = own.into_iter().filter_map(|own| own.app.description).collect();
         let texts = api::Texts {
             config,
-            description: LazyLock::new(Box::new(move || openapi::document_of(app.description, has_feed))),
-            console: console::Document::new(&app.console).0,
+            description: LazyLock::new(Box::new(move || openapi::document_of(app.description, described, has_feed))),
+            console: console::Document::new(&scripts).0,
         };
-        gate.around(router).with_state(Api::new(cluster, options, body_memory, texts))
+        // The gate must see the mark, so each of these has a gate around it.
+        let gated = own_routes.into_iter().map(|(routes, mark)| gate.clone().around(routes).layer(Extension(mark)));
+        let own = gated.fold(Router::new(), Router::merge);
+        own.merge(gate.around(router)).with_state(Api::new(cluster, options, body_memory, texts))
     }
 }

@@ -9,6 +9,7 @@ use axum::{
     handler::Handler,
     routing::{MethodFilter, MethodRouter, on},
 };
+use std::sync::Arc;
 use utoipa::openapi::{OpenApi, PathItem};
 
 /// Makes [`Routes`] of handlers that have `#[utoipa::path]`.
@@ -72,6 +73,15 @@ impl App {
         let console = [self.console, other.console].concat();
         Self { routes: self.routes.merge(other.routes), admin_routes, description, console }
     }
+}
+
+/// An app of the program that embeds the node. Its errors stay as they are, and its handlers can learn their caller.
+#[doc(hidden)]
+#[derive(Clone)]
+pub struct OwnApp {
+    pub app: App,
+    /// The name in the scope `app:NAME` that allows its routes.
+    pub scope: Option<Arc<str>>,
 }
 
 impl Routes {

@@ -25,6 +25,8 @@ mod process;
 mod program;
 pub mod trace;
 
+/// The crate whose recorder a node installs.
+pub use ::metrics as facade;
 #[cfg(feature = "prometheus")]
 pub use exporter::{Metrics, metrics};
 pub use limited::Limited;

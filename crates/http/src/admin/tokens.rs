@@ -42,7 +42,8 @@ pub fn routes() -> Routes {
 pub struct CreateToken {
     #[schema(pattern = "^(metrics|read|write|admin)$")]
     role: String,
-    /// Each is `queues:NAME`, `workflows:KIND`, `actors:KIND`, `documents:COLLECTION` or `checkout`. A name may end in `*`.
+    /// Each is `queues:NAME`, `workflows:KIND`, `actors:KIND`, `documents:COLLECTION`, `app:NAME` or `checkout`. A name may
+    /// end in `*`.
     /// Without scopes, only the role limits the token.
     #[serde(default)]
     scopes: Vec<String>,

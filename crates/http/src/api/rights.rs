@@ -18,6 +18,7 @@ pub enum Area {
     Workflows,
     Actors,
     Documents,
+    App,
 }
 
 /// The scopes of a request's token. Without any, it allows everything.
@@ -25,7 +26,7 @@ pub enum Area {
 pub struct Rights(Option<Arc<StoredToken>>);
 
 impl Area {
-    const ALL: [Self; 4] = [Self::Queues, Self::Workflows, Self::Actors, Self::Documents];
+    const ALL: [Self; 5] = [Self::Queues, Self::Workflows, Self::Actors, Self::Documents, Self::App];
 
     fn prefix(self) -> &'static str {
         match self {
@@ -33,6 +34,7 @@ impl Area {
             Self::Workflows => "workflows:",
             Self::Actors => "actors:",
             Self::Documents => "documents:",
+            Self::App => "app:",
         }
     }
 }
@@ -132,7 +134,7 @@ pub fn check_scope(scope: &str) -> Result<(), &'static str> {
         return Ok(());
     }
     Err(
-        "must be `queues:NAME`, `workflows:KIND`, `actors:KIND`, `documents:COLLECTION` or `checkout`; a name may end in `*`",
+        "must be `queues:NAME`, `workflows:KIND`, `actors:KIND`, `documents:COLLECTION`, `app:NAME` or `checkout`; a name may end in `*`",
     )
 }
 

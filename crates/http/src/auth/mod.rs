@@ -21,6 +21,7 @@ pub mod access;
 pub(crate) mod agreement;
 #[doc(hidden)]
 pub mod audit;
+mod caller;
 pub(crate) mod closed;
 pub(crate) mod local;
 mod refusal;
@@ -32,6 +33,7 @@ pub use crate::options::{
     Role,
     tokens::{TokenOptions, problems, read_list},
 };
+pub use caller::Caller;
 #[doc(hidden)]
 pub use revocation::Revocation;
 pub use tokens::Tokens;
@@ -48,6 +50,7 @@ use axum::{
     middleware::Next,
     response::Response,
 };
+use caller::Source;
 use futures::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
 use quorate_net::{__private::supervision::spawn_restarting, files::Reloaded};
@@ -57,7 +60,7 @@ use quorate_runtime::{
 };
 use refusal::Refusal;
 use revocation::{Interruption, Watch};
-use scoped::ScopedRoute;
+use scoped::{OwnRoute, ScopedRoute};
 use std::{path::PathBuf, sync::Arc};
 use tokio::{
     runtime::Handle,
@@ -77,31 +80,6 @@ pub struct Guard {
     refusal_limit: RefusalLimit,
     /// Checks the files as long as there is a guard.
     _watch: Option<Arc<AbortOnDropHandle<()>>>,
-}
-
-/// The token of a request.
-#[derive(Debug, Clone)]
-pub(crate) struct Caller {
-    pub name: Arc<str>,
-    pub role: Role,
-    pub rights: Rights,
-    source: Source,
-}
-
-#[derive(Debug, Clone)]
-enum Source {
-    Configured { fingerprint: u64 },
-    Stored { hash: String },
-}
-
-impl Caller {
-    /// `None` for a token that the cluster stores.
-    pub fn fingerprint(&self) -> Option<u64> {
-        match self.source {
-            Source::Configured { fingerprint } => Some(fingerprint),
-            Source::Stored { .. } => None,
-        }
-    }
 }
 
 impl Guard {
@@ -164,6 +142,9 @@ impl Guard {
             scoped::check(&self.scoped_routes, &caller.rights, request)
                 .map_err(|problem| Refusal::Scope { name: caller.name.clone(), problem: Box::new(problem) })?;
             request.extensions_mut().insert(caller.rights.clone());
+        }
+        if request.extensions().get::<OwnRoute>().is_some() {
+            request.extensions_mut().insert(caller.clone());
         }
         // Nothing after this needs the token, so nothing can show it.
         request.headers_mut().remove(header::AUTHORIZATION);

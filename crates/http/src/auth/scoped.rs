@@ -10,10 +10,14 @@ use axum::{
     http::{Method, Uri},
 };
 use percent_encoding::percent_decode_str;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// A route such as `GET /v1/queues/{queue}`, and the scope that it needs.
 pub type ScopedRoute = (&'static str, Scope);
+
+/// Marks a request for a route of a program's own app. It has the name in the scope `app:NAME` that allows the route.
+#[derive(Clone)]
+pub struct OwnRoute(pub Option<Arc<str>>);
 
 /// The scope that a route needs. The guard enforces it, and the console shows its buttons by it.
 #[derive(Debug, Clone, Copy)]
@@ -70,6 +74,9 @@ impl Target<'_> {
 }
 
 pub fn check(routes: &[ScopedRoute], rights: &Rights, request: &Request) -> Result<(), Problem> {
+    if let Some(OwnRoute(Some(name))) = request.extensions().get() {
+        return rights.require(Area::App, name);
+    }
     let method = if request.method() == Method::HEAD { "GET" } else { request.method().as_str() };
     let matched = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
     let uri = request.uri();

@@ -5,4 +5,5 @@ pub mod cors;
 pub mod fallback;
 pub mod memory;
 mod outcome;
+pub mod own;
 pub mod request;

@@ -13,6 +13,7 @@ use super::{
     admission,
     cors::{self, Cors, Trusted},
     memory, outcome,
+    own::Unchanged,
 };
 use crate::{
     api::{
@@ -288,6 +289,7 @@ fn render_problem(response: &mut Response, trace: &Trace, has_key: bool) {
     let problem = match response.extensions_mut().remove::<Problem>() {
         Some(problem) => problem,
         None if !status.is_client_error() && !status.is_server_error() => return,
+        None if response.extensions().get::<Unchanged>().is_some() => return,
         None => {
             let code = Code::of_status(status);
             *response.status_mut() = code.status();

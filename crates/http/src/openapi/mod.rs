@@ -5,6 +5,7 @@
 
 mod complete;
 mod flatten;
+mod own;
 mod problems;
 
 pub use crate::api::schemas::{
@@ -70,20 +71,30 @@ fn pages() -> Routes {
 
 /// The description as JSON: that of the app, if there is one, with the routes of the node.
 pub fn document(app: Option<utoipa::openapi::OpenApi>) -> String {
-    document_of(app, true)
+    document_of(app, Vec::new(), true)
 }
 
-/// Like [`document`]. A node whose app publishes no type has no routes that read the feed.
-pub(crate) fn document_of(app: Option<utoipa::openapi::OpenApi>, has_feed: bool) -> String {
+/// Like [`document`], also for a program's own apps. The first of them with a title gives it to the whole. A node whose app
+/// publishes no type has no routes that read the feed.
+pub(crate) fn document_of(
+    app: Option<utoipa::openapi::OpenApi>,
+    own: Vec<utoipa::openapi::OpenApi>,
+    has_feed: bool,
+) -> String {
     let feed = if has_feed { feed::admin_routes().and(feed::routes()) } else { feed::admin_routes() };
     let operations =
         admin::probes::routes().and(admin::probes::metrics()).and(console::redirect()).and(console::page());
     let node = operations.and(admin::routes()).and(feed).and(documentation()).describe(Description::openapi());
-    let whole = match app {
+    let mut whole = match app {
         Some(app) => app.merge_from(node),
         None => node,
     };
-    complete::complete(serde_json::to_value(whole).unwrap_or_default()).to_string()
+    if let Some(titled) = own.iter().find(|own| !own.info.title.is_empty()) {
+        whole.info = titled.info.clone();
+    }
+    let mut whole = serde_json::to_value(whole).unwrap_or_default();
+    own.iter().for_each(|description| own::add(&mut whole, serde_json::to_value(description).unwrap_or_default()));
+    complete::complete(whole).to_string()
 }
 
 /// Read the OpenAPI description of this API.
