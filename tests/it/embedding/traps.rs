@@ -75,6 +75,7 @@ async fn taps_of_one_type_run_in_the_order_of_their_registration() {
 
 /// It panics if the dependencies turn on both of rustls's providers.
 #[test]
+#[expect(deprecated, reason = "apps and their dependencies still call it")]
 fn tls_client_of_an_app_finds_its_provider() {
     let builder = tokio_rustls::rustls::ClientConfig::builder();
     assert!(!builder.crypto_provider().cipher_suites.is_empty());
