@@ -129,6 +129,17 @@ impl Cluster {
         self.nodes.iter().try_for_each(|node| certs(&dir, &["node", &node.name]))
     }
 
+    /// Takes back settings of [`Cluster::prepare`], from the next start of each node on.
+    pub fn remove_settings(&mut self, settings: &[String]) {
+        for node in &mut self.nodes {
+            let options = &mut node.process.options;
+            while let Some(at) = options.iter().position(|option| settings.contains(option)) {
+                // Each follows its `--set`.
+                options.drain(at - 1..=at);
+            }
+        }
+    }
+
     pub fn nodes(&self) -> &[Node] {
         &self.nodes
     }

@@ -1,7 +1,9 @@
-//! Measures the user's load by the nodes' metrics. A killed node takes its latest counts with it.
+//! Measures a load that has no history, such as the user's, by the nodes' metrics. A killed node takes its latest counts with it.
 
 use crate::{
     cluster::{Cluster, Node},
+    load::Sample,
+    report::Totals,
     timeline,
 };
 use parking_lot::Mutex;
@@ -80,6 +82,18 @@ impl Counts {
     /// The acknowledged commands. They count only if a client has sent a request, because an app may write by itself.
     pub fn writes_of_clients(self) -> u64 {
         if self.requests > 0 { self.acknowledged } else { 0 }
+    }
+
+    /// The sample with these counts.
+    pub fn fill(self, sample: Sample) -> Sample {
+        let Self { acknowledged, declined, refused, unknown, .. } = self;
+        Sample { acknowledged: acknowledged + declined, refused, unknown, ..sample }
+    }
+
+    pub fn totals(self) -> Totals {
+        let Self { acknowledged, declined, refused, unknown, .. } = self;
+        let operations = acknowledged + declined + refused + unknown;
+        Totals { operations, acknowledged, acknowledged_writes: acknowledged, declined, refused, unknown }
     }
 
     fn parse(metrics: &str) -> Self {

@@ -1,5 +1,6 @@
 //! The sequence of a run: start, load, faults, recovery, idle cluster, checks.
 
+mod apps;
 mod built_in;
 mod combined;
 mod growth;
@@ -10,6 +11,7 @@ mod rollout;
 mod scripts;
 mod testbed;
 mod under_load;
+mod work_only;
 
 use super::{
     combined::Combination,

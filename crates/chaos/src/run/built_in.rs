@@ -1,22 +1,35 @@
-//! A run with the built-in load of orders, tasks, workflows and documents.
+//! A run with the built-in load of orders, tasks, workflows and documents, as far as the program has them.
 
 use super::{
     Error, Extras, Observations,
+    apps::Apps,
     testbed::{READY_WITHIN, Testbed},
     under_load::{self, Outcome},
+    work_only::{self, WorkLoad},
 };
 use crate::{
     check,
     feed::Follower,
     final_round,
     load::{self, Workload},
-    refused,
     report::Totals,
-    work,
 };
+use futures::future::OptionFuture;
 use std::sync::Arc;
 
 pub(super) async fn run(testbed: &Arc<Testbed>, extras: &Extras) -> Result<(Outcome, Observations), Error> {
+    let apps = Apps::of(testbed.cluster.node(1)).await.map_err(|why| Error::NotStarted(why.to_owned()))?;
+    if let Some(note) = apps.note() {
+        testbed.note(note);
+    }
+    if apps.shop {
+        Box::pin(with_shop(testbed, extras, apps.work)).await
+    } else {
+        Box::pin(work_only::run(testbed, extras)).await
+    }
+}
+
+async fn with_shop(testbed: &Arc<Testbed>, extras: &Extras, has_work: bool) -> Result<(Outcome, Observations), Error> {
     let plan = &testbed.settings.plan;
     let urls = testbed.cluster.urls();
     let follower = Follower::start(&urls, READY_WITHIN).await.map_err(Error::NotStarted)?;
@@ -26,8 +39,7 @@ pub(super) async fn run(testbed: &Arc<Testbed>, extras: &Extras) -> Result<(Outc
     let has_orders = workloads.iter().any(|one| matches!(one, Workload::Checkout | Workload::HotSku));
     let load =
         load::start(load::Options { urls: urls.clone(), clients: plan.clients, workloads, seed: plan.seed, started });
-    let work = work::Clients::start(&urls, plan.recover_within).map_err(Error::Environment)?;
-    let writers = refused::Writers::start(&urls).map_err(|error| Error::Environment(error.to_string()))?;
+    let work = has_work.then(|| WorkLoad::start(testbed)).transpose()?;
     let first_order = async {
         // On a slow machine, the faults could otherwise keep the load from ever setting its stock.
         if has_orders {
@@ -35,7 +47,8 @@ pub(super) async fn run(testbed: &Arc<Testbed>, extras: &Extras) -> Result<(Outc
         }
     };
     let mut outcome = under_load::run(testbed, extras, Box::pin(first_order), &|| load.sample(), started).await?;
-    let (history, work_verdicts, mut refused) = tokio::join!(load.stop(), work.finish(), writers.finish());
+    let (history, work) = tokio::join!(load.stop(), OptionFuture::from(work.map(WorkLoad::finish)));
+    let (work_verdicts, mut refused) = work.unwrap_or_default();
     refused.extend(check::refused::paths(&history));
     let consumer = follower.stop().await.map_err(Error::Environment)?;
     testbed.wait_until_idle(&mut outcome.own.heals).await;

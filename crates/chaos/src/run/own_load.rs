@@ -5,14 +5,7 @@ use super::{
     testbed::Testbed,
     under_load::{self, Outcome},
 };
-use crate::{
-    check,
-    load::{self, Sample},
-    local::POLL,
-    meter::{Counts, Meter},
-    report::Totals,
-    script::Script,
-};
+use crate::{check, load, local::POLL, meter::Meter, script::Script};
 use std::{
     sync::{
         Arc,
@@ -46,10 +39,7 @@ pub(super) async fn run(
     let first_write = async {
         wrote_before_faults.store(wait_for_first_write(testbed, load, &meter).await, Ordering::Relaxed);
     };
-    let sample = || {
-        let Counts { acknowledged, declined, refused, unknown, .. } = meter.total();
-        Sample { acknowledged: acknowledged + declined, refused, unknown, ..watch.sample() }
-    };
+    let sample = || meter.total().fill(watch.sample());
     let mut outcome = tokio::select! {
         ended = under_load::run(testbed, extras, Box::pin(first_write), &sample, started) => ended?,
         () = meter.follow(&testbed.cluster) => unreachable!("the meter never stops"),
@@ -76,7 +66,7 @@ pub(super) async fn run(
     verdicts.extend(check::judge_nodes(&history, &seen));
     verdicts.extend(outcome.overloaded.judge(testbed).await);
     verdicts.push(check::repairs::judge(&evidence));
-    Ok((outcome, Observations { history, totals: totals(counts), verdicts }))
+    Ok((outcome, Observations { history, totals: counts.totals(), verdicts }))
 }
 
 /// Reads the meter until the worker has started, so that the writes of its start do not count for the load.
@@ -109,9 +99,4 @@ async fn wait_for_first_write(testbed: &Testbed, load: &Script, meter: &Meter) -
         }
         tokio::time::sleep(POLL * 10).await;
     }
-}
-
-fn totals(Counts { acknowledged, declined, refused, unknown, .. }: Counts) -> Totals {
-    let operations = acknowledged + declined + refused + unknown;
-    Totals { operations, acknowledged, acknowledged_writes: acknowledged, declined, refused, unknown }
 }

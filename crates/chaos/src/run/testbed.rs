@@ -20,7 +20,6 @@ use std::time::{Duration, Instant};
 pub(super) const READY_WITHIN: Duration = Duration::from_secs(90);
 /// With this setting, the nodes check a changed entity before a run with the user's load ends.
 const AUDIT_SETTING: &str = "shard.audit_interval=250ms";
-const NO_SHOP: &str = "this program has no shop, which the built-in load needs; pass your own with --load COMMAND";
 
 pub(super) struct Testbed {
     pub settings: Settings,
@@ -35,7 +34,7 @@ impl Testbed {
     pub async fn start(settings: Settings, extras: &Extras) -> Result<Self, Error> {
         let Extras { combined, binary, overloads, commands, .. } = extras;
         let environment = |error: std::io::Error| Error::Environment(error.to_string());
-        let gateway = match commands.load {
+        let mut gateway = match commands.load {
             Some(_) => None,
             None => Some(Gateway::open(by_card).await.map_err(environment)?),
         };
@@ -48,7 +47,7 @@ impl Testbed {
         if combined.iter().any(|one| one.phase == Phase::Install) {
             node_settings.extend(faults::combined::INSTALL_SETTINGS.map(str::to_owned));
         }
-        let cluster = Cluster::prepare(&settings.plan, by_proxy, &binary, &node_settings).map_err(environment)?;
+        let mut cluster = Cluster::prepare(&settings.plan, by_proxy, &binary, &node_settings).map_err(environment)?;
         cluster.certify().map_err(environment)?;
         let mut places: Vec<Place> = cluster.nodes().iter().map(|node| node.place).collect();
         if settings.plan.events.iter().any(|event| event.fault.kind() == Kind::NewAddresses) {
@@ -56,10 +55,13 @@ impl Testbed {
         }
         let network = Network::start_with(&settings.way, &settings.plan, &places, by_proxy).await;
         let network = network.map_err(Error::Environment)?;
-        for node in cluster.nodes() {
-            node.start(&[]).map_err(environment)?;
+        let mut started = start_nodes(&cluster).await;
+        if let Some(gateway) = gateway.take_if(|_| started.as_ref().is_err_and(is_gateway_unknown)) {
+            cluster.nodes().iter().for_each(|node| node.kill9());
+            cluster.remove_settings(&gateway.settings());
+            started = start_nodes(&cluster).await;
         }
-        wait_until_ready(&cluster, gateway.is_some()).await?;
+        started?;
         if !overloads.is_empty() && cluster.node(1).lacks("/v1/documents/chaos-overload").await {
             return Err(Error::Environment("the fault `overload` writes documents, which this program lacks".into()));
         }
@@ -136,16 +138,18 @@ impl Testbed {
     }
 }
 
-/// Waits until all nodes are ready. A program without the shop does not know the settings of the card gateway.
-async fn wait_until_ready(cluster: &Cluster, needs_shop: bool) -> Result<(), Error> {
+/// Starts all nodes, and waits until they are ready.
+async fn start_nodes(cluster: &Cluster) -> Result<(), Error> {
     for node in cluster.nodes() {
-        if let Err(why) = node.ready_within(READY_WITHIN).await {
-            let has_no_shop = needs_shop && why.contains("`gateway") && why.contains("unknown");
-            return Err(Error::NotStarted(if has_no_shop { NO_SHOP.to_owned() } else { why }));
-        }
+        node.start(&[]).map_err(|error| Error::Environment(error.to_string()))?;
     }
-    if needs_shop && cluster.node(1).lacks("/v1/orders").await {
-        return Err(Error::NotStarted(NO_SHOP.to_owned()));
+    for node in cluster.nodes() {
+        node.ready_within(READY_WITHIN).await.map_err(Error::NotStarted)?;
     }
     Ok(())
+}
+
+/// A program that is built without the feature `shop` refuses the settings of the card gateway.
+fn is_gateway_unknown(error: &Error) -> bool {
+    matches!(error, Error::NotStarted(why) if why.contains("`gateway") && why.contains("unknown"))
 }
