@@ -1,13 +1,39 @@
-//! The shop: orders, payments and stock as an app on the runtime.
+//! The shop: orders, payments and stock as an app on the runtime. docs/rust/shop.md is the guide.
 
-pub use quorate_shop::{Currency, Money, Options, Order, Payment, Reservation, Stock, app::app, retention::Retention};
+mod world;
+
+pub use quorate_shop::{
+    Currency, Money, Options, Order, OrderView, Payment, Reservation, ReservationView, Stock, StockView,
+    app::app,
+    library::{
+        AdjustmentDraft, CancelOrder, CreditOrder, Error, FulfillOrder, ItemDraft, OrderChange, OrderDraft, OrderRef,
+        OrderRequest, RecordPayment, RefundOrder, ReservationRef, ReturnOrder, ShopRef, StockRef, UndoPayment,
+    },
+    order::{Address, Resolution, Status as OrderStatus},
+    reservation::Status as ReservationStatus,
+    retention::Retention,
+    stock::Leg as HeldItem,
+};
+pub use world::ShopWorld;
 
 use crate::{
-    cluster::{App, AppBuilder, Builder, StartError},
+    Effect,
+    cluster::{App, AppBuilder, Builder, Cluster, StartError, Tap},
     outbound::Trust,
 };
 use gateway::PaymentGateway;
 use quorate_http::__private::{Scope, ScopedRoute};
+use quorate_shop::library::{Hooks, reaction};
+use std::sync::Arc;
+
+/// The types of the fields of an [`OrderView`] and an [`OrderDraft`].
+pub mod order {
+    pub use quorate_shop::order::{
+        AdjustmentKind, AdjustmentView, CreditView, FulfillmentStatus, FulfillmentView, ItemView, On, ParcelItem,
+        PaymentKind, PaymentStatus, PaymentTrack, Reason, ReceiptView, Refund as RefundStatus, RefundView,
+        ReservationStatus, ReservationView, ReturnView,
+    };
+}
 
 /// Card gateways. Implement [`PaymentGateway`] for a payment provider of your own.
 pub mod gateway {
@@ -32,6 +58,7 @@ pub mod gateway {
 pub struct Shop {
     /// `None` if the configuration chooses the gateway.
     own_gateway: Option<RegisterWithGateway>,
+    reactions: Vec<Arc<dyn Tap<Order>>>,
 }
 
 /// `PaymentGateway` cannot be a trait object, so a function holds the gateway.
@@ -49,10 +76,43 @@ impl Shop {
         self.own_gateway = Some(Box::new(|runtime, trust| quorate_shop::register(runtime, gateway, trust)));
         self
     }
+
+    /// Calls `react` for each change of an order. Its tells and jobs are committed together with the change, and its other
+    /// effects are dropped. It must not block or panic. Several calls add up. Register the same functions on every node.
+    ///
+    /// ```
+    /// use quorate::{prelude::*, shop::OrderStatus};
+    ///
+    /// let shop = Shop::new().on_order(|change| {
+    ///     let receipt = || Effect::job("send-receipt", "receipt", change.after.id.clone());
+    ///     Vec::from_iter(change.reached(OrderStatus::Confirmed).then(receipt))
+    /// });
+    /// ```
+    pub fn on_order(mut self, react: impl Fn(&OrderChange) -> Vec<Effect> + Send + Sync + 'static) -> Self {
+        self.reactions.push(reaction(react));
+        self
+    }
+}
+
+impl Cluster {
+    /// The orders, reservations and stock of the app [`Shop`].
+    ///
+    /// ```
+    /// use quorate::{prelude::*, shop::{Error, OrderDraft, OrderView}};
+    ///
+    /// async fn buy_mug(cluster: &Cluster, key: &str) -> Result<OrderView, Error> {
+    ///     cluster.shop().place(key, OrderDraft::new("ada", "EUR").item(("mug", 1, 1999)).card("pm_card_ok")).await
+    /// }
+    /// ```
+    pub fn shop(&self) -> ShopRef {
+        ShopRef::new(self.clone().into(), Hooks::default())
+    }
 }
 
 impl App for Shop {
     fn register(self, builder: Builder) -> Builder {
+        let reactions = self.reactions;
+        let builder = builder.extend(move |node| reactions.iter().for_each(|tap| node.tap::<Order>(tap.clone())));
         builder.at_start(move |runtime, config| match self.own_gateway {
             Some(register) => {
                 let trust = Trust::of(&config.outbound);
@@ -84,3 +144,8 @@ pub(crate) const SCOPED_ROUTES: &[ScopedRoute] = &[
     // It has the `next_action` for 3-D Secure.
     ("GET /v1/payments/{id}", Scope::Checkout),
 ];
+
+/// Runs the Rust blocks of the page about the shop.
+#[cfg(doctest)]
+#[doc = include_str!("../docs/rust/shop.md")]
+struct Guide;

@@ -1,6 +1,7 @@
 //! The library as an app uses it: the prelude, apps, `ask_once`, errors, start and stop.
 
 mod routes;
+mod shop;
 mod traps;
 
 use quorate::{

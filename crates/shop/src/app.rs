@@ -5,7 +5,9 @@ pub use crate::{payment::routes::AuthorizationValidity, problem::invalid};
 use crate::{
     Order, Payment, Reservation, Stock, console,
     gateway::{self, HttpGateway, PaymentGateway, Sandbox, StripeGateway},
-    in_progress, openapi, payment, routes,
+    in_progress, openapi,
+    order::api::hooks::Hooks,
+    payment, routes,
     stored::reserving::batch::Batch,
     webhooks,
 };
@@ -61,5 +63,10 @@ pub fn register_configured(
 
 /// The shop's part of the HTTP interface.
 pub fn app(gateway: &gateway::Options) -> App {
-    App { console: console::scripts(), ..routes::all(gateway).into_app(openapi::front()) }
+    app_with(gateway, &Hooks::default())
+}
+
+/// Like [`app`], with hooks for new orders.
+pub fn app_with(gateway: &gateway::Options, hooks: &Hooks) -> App {
+    App { console: console::scripts(), ..routes::all(gateway, hooks).into_app(openapi::front()) }
 }

@@ -169,12 +169,18 @@ pub(crate) async fn redact_replay<E: Personal>(cluster: &Cluster, id: &str, resp
     if !response.headers().contains_key("idempotent-replayed") {
         return response;
     }
-    // The write has succeeded, so the client must get an answer even if this read fails.
-    let Ok(found) = Box::pin(cluster.entity::<E>(id).state(Consistency::Linearizable)).await else { return response };
-    match E::redacted_at_ms(&found.state).and_then(|_| <E as Shown>::view(id, &found.state, found.version)) {
-        Some(view) => reply::written(response.status(), &view, found.version, true),
+    match Box::pin(redacted_view::<E>(cluster, id)).await {
+        Some((view, version)) => reply::written(response.status(), &view, version, true),
         None => response,
     }
+}
+
+/// The view of an entity and its version, if it is redacted. It replaces the stored answer to a repeated request.
+pub(crate) async fn redacted_view<E: Personal>(cluster: &Cluster, id: &str) -> Option<(<E as Shown>::View, u64)> {
+    // The write has succeeded, so the client must get an answer even if this read fails.
+    let found = cluster.entity::<E>(id).state(Consistency::Linearizable).await.ok()?;
+    E::redacted_at_ms(&found.state)?;
+    Some((<E as Shown>::view(id, &found.state, found.version)?, found.version))
 }
 
 async fn orders_of(cluster: &Cluster, customer_id: &str, after: Option<Place>) -> Result<Page<Place>, Problem> {

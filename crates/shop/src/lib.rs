@@ -18,6 +18,7 @@
 //! | [`in_progress`] | orders, payments and reservations that wait for their next step |
 //! | `erasure`, [`retention`] | redact orders and payments on request; redact and delete by age |
 //! | `stored` | the bytes of an order's state, the old forms of its commands, and the old ways to reserve stock |
+//! | [`library`] | the shop for Rust programs. It shares its checks and its commands with the routes. |
 //! | [`mod@app`] | registers all this with a cluster, and collects the routes |
 //!
 //! Entities are pure: they use no clock, no randomness and no I/O. Each has a folder of its own, with its routes.
@@ -42,6 +43,7 @@ pub mod fuzzing;
 pub mod gateway;
 mod history;
 pub mod in_progress;
+pub mod library;
 mod lists;
 pub mod money;
 #[doc(hidden)]
@@ -64,7 +66,7 @@ pub mod webhooks;
 #[cfg(test)]
 mod tests;
 
-pub use app::{app, register, register_configured};
+pub use app::{app, app_with, register, register_configured};
 pub use fields::FieldError;
 pub use in_progress::SagaView;
 pub use money::{Currency, Money};

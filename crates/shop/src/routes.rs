@@ -8,11 +8,12 @@ use crate::{
     gateway::{self, stripe},
     in_progress, lists, order, payment, reservation, stock, webhooks,
 };
+use order::api::hooks::Hooks;
 use payment::routes::AuthorizationValidity;
 use quorate_http::Routes;
 
-pub fn all(gateway: &gateway::Options) -> Routes {
-    order::api::routes()
+pub fn all(gateway: &gateway::Options, hooks: &Hooks) -> Routes {
+    order::api::routes(hooks)
         .and(payment::routes::routes().extension(AuthorizationValidity(gateway.authorization_validity)))
         .and(stripe::routes::routes(gateway))
         .and(stripe::reconcile::routes().extension(AuthorizationValidity(gateway.authorization_validity)))

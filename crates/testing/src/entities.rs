@@ -9,11 +9,15 @@ use quorate_entity::{
     compare::{same, text},
     decode_command, decode_event, version_floor_after_erasure, wire,
 };
-use quorate_runtime::{cluster::Unavailable, replica::Registry};
+use quorate_runtime::{
+    cluster::{Tap, Tapped, Unavailable},
+    replica::Registry,
+};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     any::{Any, type_name},
     collections::BTreeMap,
+    sync::Arc,
 };
 
 /// Maximum size of the events and effects of one decision, in bytes. A test compares it with the runtime's limit.
@@ -67,6 +71,7 @@ pub type EventCheck<E> = Box<dyn Fn(&<E as Entity>::State, &<E as Entity>::Event
 pub struct Entities<E: Entity> {
     pub all: BTreeMap<String, Stored<E>>,
     pub checks: Vec<EventCheck<E>>,
+    pub taps: Vec<Arc<dyn Tap<E>>>,
     /// The highest version that an erased entity has had.
     erased_version: u64,
 }
@@ -86,7 +91,7 @@ pub struct Stored<E: Entity> {
 
 impl<E: Entity> Entities<E> {
     pub fn new() -> Self {
-        Self { all: BTreeMap::new(), checks: Vec::new(), erased_version: 0 }
+        Self { all: BTreeMap::new(), checks: Vec::new(), taps: Vec::new(), erased_version: 0 }
     }
 
     /// Adds events that no command has decided.
@@ -122,6 +127,9 @@ impl<E: Entity> AnyEntities for Entities<E> {
                 return Ok(Handled::Rejected { rejection, reason: reason.to_string() });
             }
         };
+        for tap in self.taps.iter().filter(|_| !events.is_empty()) {
+            effects.extend(tap.effects(&Tapped { context: &context, state: &stored.state, events: &events }));
+        }
         let (encoded, reply) = (encode_events::<E>(key, &events)?, read_back::<E, _>(key, "reply", &reply)?);
         if input.is_ask {
             check_outcome(key, &AskOutcome::Replied(reply.clone()))?;

@@ -16,7 +16,7 @@ use crate::{
 };
 use quorate_entity::{Entity, EntityKey, codec, decode_event, encode_command};
 use quorate_runtime::{
-    cluster::{AskError, Unavailable},
+    cluster::{AskError, Tap, Unavailable},
     replica::{Options, Registry},
 };
 use rand::{SeedableRng, rngs::StdRng};
@@ -24,8 +24,15 @@ use std::{
     any::{Any, type_name},
     collections::BTreeMap,
     fmt::Display,
+    sync::Arc,
     time::Duration,
 };
+
+/// Entity types, taps and task handlers that [`World::app`] registers together, such as the shop.
+pub trait App {
+    /// Registers the parts of this app.
+    fn add_to(self, world: World) -> World;
+}
 
 /// Runs entities with their tells, asks, timers and tasks in one thread, in virtual time.
 ///
@@ -104,6 +111,19 @@ impl World {
         let entities = self.entities.entry(E::TYPE).or_insert_with(|| Box::new(Entities::<E>::new()));
         self.effect_types.commands.insert(E::TYPE, entities.describer().command);
         self
+    }
+
+    /// Registers an app, such as `Shop::new()`.
+    pub fn app(self, app: impl App) -> Self {
+        app.add_to(self)
+    }
+
+    /// Registers an entity type with a tap, which adds effects to each of its decisions that has events. It runs after the
+    /// type's earlier taps.
+    pub fn tap<E: Entity>(self, tap: Arc<dyn Tap<E>>) -> Self {
+        let mut world = self.entity::<E>();
+        world.of_type_mut::<E>().taps.push(tap);
+        world
     }
 
     /// Registers an entity type, and calls `check` for each event that it decides: with the state before it, the event,

@@ -37,7 +37,7 @@ pub use progress::Progress;
 pub use sandbox::Sandbox;
 pub use settings::{NO_GATEWAY_NOTICE, SANDBOX_NOTICE};
 pub use stripe::StripeGateway;
-pub use task::handler;
+pub use task::{handler, instant_sandbox};
 
 use crate::gateway::messages::{GatewayRequest, GatewayResponse};
 use std::time::Duration;

@@ -13,19 +13,25 @@ pub struct Sandbox;
 
 impl PaymentGateway for Sandbox {
     async fn attempt(&self, request: &GatewayRequest, attempt: u32) -> Result<GatewayResponse, Error> {
-        if sandbox::is_foreign(request, attempt) {
-            return Err(Error::Fatal("the payment belongs to another gateway, and this node has the sandbox".into()));
+        let (response, delay) = respond(request, attempt)?;
+        if !delay.is_zero() {
+            tokio::time::sleep(delay).await;
         }
-        match sandbox::answer(request, attempt) {
-            SandboxAnswer::Reply(response) => Ok(response),
-            SandboxAnswer::Slow { ms, response } => {
-                tokio::time::sleep(Duration::from_millis(ms)).await;
-                Ok(response)
-            }
-            // The charge was made. Only the key prevents the next attempt from making it again.
-            SandboxAnswer::Lost => Err(Error::Unanswered("the gateway's answer was lost".into())),
-            SandboxAnswer::Unavailable => Err(Error::Unanswered("the gateway is unavailable".into())),
-        }
+        Ok(response)
+    }
+}
+
+/// The response of the sandbox, and the time that it takes.
+pub(super) fn respond(request: &GatewayRequest, attempt: u32) -> Result<(GatewayResponse, Duration), Error> {
+    if sandbox::is_foreign(request, attempt) {
+        return Err(Error::Fatal("the payment belongs to another gateway, and this node has the sandbox".into()));
+    }
+    match sandbox::answer(request, attempt) {
+        SandboxAnswer::Reply(response) => Ok((response, Duration::ZERO)),
+        SandboxAnswer::Slow { ms, response } => Ok((response, Duration::from_millis(ms))),
+        // The charge was made. Only the key prevents the next attempt from making it again.
+        SandboxAnswer::Lost => Err(Error::Unanswered("the gateway's answer was lost".into())),
+        SandboxAnswer::Unavailable => Err(Error::Unanswered("the gateway is unavailable".into())),
     }
 }
 

@@ -6,7 +6,7 @@
 use super::{
     Error, PaymentGateway, Progress,
     messages::{GatewayRequest, GatewayResponse, HANDLER, JobResult, Operation},
-    shop_id, stripe,
+    sandbox, shop_id, stripe,
 };
 use crate::{Order, order, payment::History};
 use futures::future::BoxFuture;
@@ -35,6 +35,13 @@ pub fn handler<G: PaymentGateway>(
             checked(&request, response, false)?.encode().map_err(fatal)
         })
     }
+}
+
+/// The task handler of the sandbox for a world, in which a handler takes no time.
+pub fn instant_sandbox(context: TaskContext, payload: Vec<u8>) -> Result<Vec<u8>, TaskError> {
+    let request = GatewayRequest::decode(&payload).map_err(fatal)?;
+    let response = sandbox::respond(&request, context.attempt).map(|(response, _)| response);
+    checked(&request, response, false)?.encode().map_err(fatal)
 }
 
 /// Registers the handler of the gateway's tasks.

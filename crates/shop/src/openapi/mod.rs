@@ -12,7 +12,7 @@ pub use schemas::{
     SagaFilters, SettleHeaders, StockFilters, StreamHeaders, StreamedEvent,
 };
 
-use crate::{gateway, webhooks as webhook_endpoints};
+use crate::{gateway, order::api::hooks::Hooks, webhooks as webhook_endpoints};
 use quorate_http::openapi::WEBHOOKS;
 use std::sync::LazyLock;
 use utoipa::{OpenApi, openapi::extensions::Extensions};
@@ -37,7 +37,7 @@ struct Description;
 
 /// The description of the shop's routes.
 pub fn description() -> utoipa::openapi::OpenApi {
-    crate::routes::all(&gateway::Options::default()).describe(front())
+    crate::routes::all(&gateway::Options::default(), &Hooks::default()).describe(front())
 }
 
 /// The description without the routes: the title, the tags and the webhooks.

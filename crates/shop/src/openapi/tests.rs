@@ -133,11 +133,11 @@ fn examples_of_reservations_are_bodies_that_the_routes_take() {
 fn examples_of_bodies_are_bodies_that_the_routes_take() {
     use crate::{
         AdjustStock, CreatePayment, PutStock,
-        order::api::place::OrderBody,
+        order::api::draft::OrderDraft,
         payment,
         webhooks::{CreateEndpoint, RotateSecret, SendEvents, UpdateEndpoint},
     };
-    assert!(example::<OrderBody>("PlaceOrder").validate().is_ok());
+    assert!(example::<OrderDraft>("PlaceOrder").validate().is_ok());
     assert!(example::<CreatePayment>("CreatePayment").validate(1).is_ok());
     assert!(example::<payment::PartOfPayment>("PartOfPayment").validate().is_ok_and(|amount| amount.is_some()));
     let _: payment::VoidPayment = example("VoidPayment");

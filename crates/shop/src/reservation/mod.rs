@@ -21,6 +21,7 @@ mod request;
 pub(crate) mod routes;
 mod state;
 mod view;
+pub(crate) mod write;
 
 pub use change::Change;
 pub use messages::{Command, Event, Fact, Rejection, Reply};

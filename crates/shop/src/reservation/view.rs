@@ -9,6 +9,7 @@ use utoipa::ToSchema;
 /// Units held for a limited time, without an order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = OwnReservation)]
+#[non_exhaustive]
 pub struct ReservationView {
     /// Identifies the reservation in `/v1/reservations/{id}`.
     #[schema(example = "res_6h303vaz912sekgbtnhkqjstc6")]
@@ -52,6 +53,7 @@ impl ReservationView {
     }
 
     /// `None` for a reservation that was never requested.
+    #[doc(hidden)]
     pub fn of(id: &str, state: &State, version: u64) -> Option<Self> {
         state.exists().then(|| Self {
             id: id.to_owned(),

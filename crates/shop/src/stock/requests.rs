@@ -130,6 +130,7 @@ pub struct AdjustStock {
     "sku": "mug-blue", "on_hand": 98, "reserved": 3, "available": 95, "committed": 2, "backordered": 0,
     "backorder_limit": 0, "unshipped": 2, "version": 9
 }))]
+#[non_exhaustive]
 pub struct StockView {
     /// The stock keeping unit: the name of the item.
     pub sku: String,
@@ -234,7 +235,7 @@ impl AdjustStock {
         self.check().map(|(delta, reason)| Command::Adjust { delta, reason })
     }
 
-    pub(super) fn check(self) -> Result<(i64, String), Vec<FieldError>> {
+    pub(crate) fn check(self) -> Result<(i64, String), Vec<FieldError>> {
         let mut checks = Checks::default();
         let most = ON_HAND_MAX as i64;
         if checks.range("delta", self.delta, -most, most) == 0 {
@@ -256,12 +257,14 @@ impl Shown for Stock {
 
 impl StockView {
     /// `None` for a SKU that was never put.
+    #[doc(hidden)]
     pub fn of(sku: &str, state: &State, version: u64) -> Option<Self> {
         let view = Self::of_levels(sku, &state.levels, version)?;
         Some(Self { unshipped: state.unshipped(), missing: state.shelf.missing, ..view })
     }
 
     /// From the reply to `Put` or `Adjust`.
+    #[doc(hidden)]
     pub fn of_levels(sku: &str, levels: &Levels, version: u64) -> Option<Self> {
         levels.listed.then(|| Self {
             sku: sku.to_owned(),

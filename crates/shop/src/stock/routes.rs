@@ -30,7 +30,7 @@ use quorate_http::{
 };
 use quorate_runtime::{
     __private::Feature,
-    cluster::{AskError, Consistency, Recorded},
+    cluster::{AskError, Cluster, Consistency, Recorded},
 };
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -263,26 +263,32 @@ impl ManualChange {
 )]
 pub async fn read(Path(sku): Path<String>, get: Get) -> Result<Response, Problem> {
     let sku = known_sku(&sku)?;
-    let found = get.api.cluster.entity::<Stock>(sku::entity_id(&sku)).state(get.consistency).await?;
-    let view = StockView::of(&sku, &found.state, found.version);
-    let mut view = [view.ok_or_else(|| Problem::not_found("stock item", &sku))?];
-    change::complete(&get.api.cluster, &mut view).await;
-    Ok(get.respond(&view[0], found.version, found.applied_index))
+    let (view, applied_index) = view(&get.api.cluster, &sku, get.consistency).await?;
+    Ok(get.respond(&view, view.version, applied_index))
+}
+
+/// The stock of a SKU, and the index of the last log entry that the replica had applied.
+pub(crate) async fn view(cluster: &Cluster, sku: &str, consistency: Consistency) -> Result<(StockView, u64), Problem> {
+    let found = cluster.entity::<Stock>(sku::entity_id(sku)).state(consistency).await?;
+    let view = StockView::of(sku, &found.state, found.version);
+    let mut view = view.ok_or_else(|| Problem::not_found("stock item", sku))?;
+    change::complete(cluster, std::slice::from_mut(&mut view)).await;
+    Ok((view, found.applied_index))
 }
 
 /// Checks the name of a SKU that may be new. A bad name is an error in the request here, not a 404.
-fn new_sku(sku: &str) -> Result<String, Problem> {
+pub(crate) fn new_sku(sku: &str) -> Result<String, Problem> {
     let mut checks = Checks::default();
     let sku = checks.sku("sku", sku);
     checks.finish(sku).map_err(invalid)
 }
 
 /// Checks the name of a SKU that must exist.
-fn known_sku(sku: &str) -> Result<String, Problem> {
+pub(crate) fn known_sku(sku: &str) -> Result<String, Problem> {
     new_sku(sku).map_err(|_| Problem::not_found("stock item", &sku.chars().take(sku::CHARS_MAX).collect::<String>()))
 }
 
-fn rejected(sku: &str, reason: &Rejection) -> Problem {
+pub(crate) fn rejected(sku: &str, reason: &Rejection) -> Problem {
     match reason {
         Rejection::NotFound => Problem::not_found("stock item", sku),
         Rejection::BelowReserved { .. }

@@ -3,7 +3,7 @@ use crate::{
     Money, Order,
     order::{
         Command, Ending, Fact, OrderState, Reason, Rejection, Status,
-        api::place::OrderBody,
+        api::draft::OrderDraft,
         model::{Conflict, Hold},
     },
 };
@@ -14,7 +14,7 @@ use serde_json::json;
 fn invoice() -> OrderState {
     let body = json!({"customer_id": "c", "currency": "EUR", "payment": "external",
         "items": [{"sku": "mug", "name": "Mug", "quantity": 2, "unit_price": 2500, "stocked": false}]});
-    let place = serde_json::from_value::<OrderBody>(body).expect("a body").validate().expect("valid");
+    let place = serde_json::from_value::<OrderDraft>(body).expect("a body").validate().expect("valid");
     let amount = Money::new(500, "EUR".parse().expect("known")).expect("in range");
     let mut state = OrderState::default();
     for command in [place, Command::RecordPayment { amount, reference: Some("transfer".into()) }] {

@@ -11,7 +11,7 @@ use crate::{
     Order, OrderView, Payment, Stock,
     order::{
         Command, OrderState, Rejection,
-        api::place::OrderBody,
+        api::draft::OrderDraft,
         model::Conflict,
         saga::invoice::{CREDITS_MAX, PAYMENTS_MAX, UNDONE_MAX},
     },
@@ -21,18 +21,18 @@ use crate::{
 use proptest::{collection::vec, prelude::*, test_runner::RngSeed};
 use serde_json::{Value, json};
 
-fn three_mugs() -> OrderBody {
+fn three_mugs() -> OrderDraft {
     form(&[("mug", 3, 1_190)], json!([]))
 }
 
-fn confirmed(order: &OrderBody, members: Value) -> World {
+fn confirmed(order: &OrderDraft, members: Value) -> World {
     let mut world = stocked(order.items.iter().map(|item| item.sku.as_str()), ON_HAND);
     world.ask::<Order>("ord_1", &placement(order, members).expect("valid")).expect("placed");
     world.settle(Mood::Approve);
     world
 }
 
-fn invoiced(order: &OrderBody) -> World {
+fn invoiced(order: &OrderDraft) -> World {
     confirmed(order, json!({"payment": "external", "payment_method": ""}))
 }
 

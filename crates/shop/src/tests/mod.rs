@@ -35,21 +35,21 @@ mod world;
 
 use super::order::{
     Command, NewOrder,
-    api::place::{ItemBody, OrderBody},
+    api::draft::{ItemDraft, OrderDraft},
 };
 use serde_json::json;
 
 /// A valid order with these lines at 100 minor units per piece, paid with `pm_card_ok`.
-fn order_of(lines: &[(&str, i64)]) -> OrderBody {
-    let item = |&(sku, quantity): &(&str, i64)| ItemBody {
+fn order_of(lines: &[(&str, i64)]) -> OrderDraft {
+    let item = |&(sku, quantity): &(&str, i64)| ItemDraft {
         sku: sku.into(),
         name: None,
         quantity,
-        unit_price: 100,
+        unit_price: Some(100),
         stocked: None,
     };
     let body = json!({"customer_id": "cus_1", "currency": "USD", "payment_method": "pm_card_ok", "items": []});
-    OrderBody { items: lines.iter().map(item).collect(), ..serde_json::from_value(body).expect("a body") }
+    OrderDraft { items: lines.iter().map(item).collect(), ..serde_json::from_value(body).expect("a body") }
 }
 
 fn new_order(lines: &[(&str, i64)]) -> NewOrder {

@@ -10,7 +10,7 @@ use crate::{
     fields::METADATA_BYTES_MAX,
     order::{
         self, Action, Adjustment, AdjustmentKind, FULFILLMENTS_MAX, FulfillmentStatus, Order, ParcelItem, PaymentTrack,
-        RETURNS_MAX, Refund, RefundOutcome, Rejection, Reply, Status, api::returns::ReturnBody,
+        RETURNS_MAX, Refund, RefundOutcome, Rejection, Reply, Status, api::returns::ReturnOrder,
     },
     payment::{self, Payment, RefundStatus},
     stock::{self, Leg, RETURNS_REMEMBERED, Restock, Stock},
@@ -515,9 +515,9 @@ fn bodies_name_every_wrong_field() {
     assert_eq!(wrong(r#"{"items": []}"#), ["items"]);
     let body = r#"{"items": [{"sku": " ", "quantity": 0}, {"sku": "x", "quantity": -1}], "tracking": ""}"#;
     assert_eq!(wrong(body), ["items[0].sku", "items[0].quantity", "items[1].quantity", "tracking"]);
-    let long: ReturnBody = serde_json::from_value(serde_json::json!({"reason": "x".repeat(501)})).expect("parses");
+    let long: ReturnOrder = serde_json::from_value(serde_json::json!({"reason": "x".repeat(501)})).expect("parses");
     assert_eq!(long.validate().expect_err("too long")[0].field, "reason");
-    let all = ReturnBody::default().validate();
+    let all = ReturnOrder::default().validate();
     assert_eq!(
         all,
         Ok(order::Command::ReturnWith { items: Vec::new(), reason: None, terms: order::ReturnTerms::USUAL })

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     Order,
-    order::{Resolution, Status, api::place::OrderBody},
+    order::{Resolution, Status, api::draft::OrderDraft},
     stock::sku,
 };
 use proptest::{collection::vec, prelude::*, sample::Index, test_runner::RngSeed};
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 const SKUS: [&str; 3] = ["book", "LAMP XL", "TEE-S/M"];
 
-pub fn orders() -> impl Strategy<Value = OrderBody> {
+pub fn orders() -> impl Strategy<Value = OrderDraft> {
     let line = (prop::sample::select(&SKUS[..]), 1..4_u32, prop_oneof![1 => Just(0_i64), 6 => 1..5000_i64]);
     let adjustment =
         (prop::sample::select(&["shipping", "tax", "discount"][..]), 0..1500_i64, 0..4_usize, any::<Index>());

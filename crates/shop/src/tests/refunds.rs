@@ -6,10 +6,10 @@ use crate::{
     order::{
         Command, FulfillOrder, RETURNS_MAX, Rejection, Status,
         api::{
-            cancel::{CancelBody, ResolveOrder},
+            cancel::{CancelOrder, ResolveOrder},
+            draft::OrderDraft,
             invoice::{CreditOrder, RecordPayment},
-            place::OrderBody,
-            returns::ReturnBody,
+            returns::ReturnOrder,
         },
     },
     stock::{self, Setting, Supply, Units, sku},
@@ -33,7 +33,7 @@ fn read<T: DeserializeOwned>(body: Value) -> T {
 }
 
 /// An order of lines `(sku, quantity, unit price)`.
-pub fn form(lines: &[(&str, u32, i64)], adjustments: Value) -> OrderBody {
+pub fn form(lines: &[(&str, u32, i64)], adjustments: Value) -> OrderDraft {
     let items: Vec<_> =
         lines.iter().map(|(sku, n, price)| json!({"sku": sku, "quantity": n, "unit_price": price})).collect();
     read(json!({
@@ -43,7 +43,7 @@ pub fn form(lines: &[(&str, u32, i64)], adjustments: Value) -> OrderBody {
 }
 
 /// A world with one order, which is placed and not yet reserved.
-pub fn placed(order: OrderBody) -> World {
+pub fn placed(order: OrderDraft) -> World {
     let mut world = stocked(order.items.iter().map(|item| item.sku.as_str()), ON_HAND);
     world.ask::<Order>(ID, &order.validate().expect("valid")).expect("placed");
     world
@@ -60,10 +60,10 @@ pub fn stocked<'a>(skus: impl IntoIterator<Item = &'a str>, on_hand: u64) -> Wor
 }
 
 /// The command for the body of a new order, with these members added.
-pub fn placement(order: &OrderBody, members: Value) -> Result<Command, Vec<crate::FieldError>> {
+pub fn placement(order: &OrderDraft, members: Value) -> Result<Command, Vec<crate::FieldError>> {
     let mut body = json!(order);
     body.as_object_mut().expect("an object").extend(read::<serde_json::Map<_, _>>(members));
-    read::<OrderBody>(body).validate()
+    read::<OrderDraft>(body).validate()
 }
 
 pub fn euros(amount: i64) -> Value {
@@ -86,8 +86,8 @@ fn shipped(lines: &[(&str, u32, i64)], adjustments: Value) -> World {
 pub fn command(route: &str, body: Value) -> Command {
     match route {
         "ship" => read::<FulfillOrder>(body).validate(),
-        "return" => read::<ReturnBody>(body).validate(),
-        "cancel" => read::<CancelBody>(body).validate(),
+        "return" => read::<ReturnOrder>(body).validate(),
+        "cancel" => read::<CancelOrder>(body).validate(),
         "resolve" => read::<ResolveOrder>(body).validate(),
         "pay" => read::<RecordPayment>(body).validate(),
         "credit" => read::<CreditOrder>(body).validate(),
@@ -203,7 +203,7 @@ fn refunds_are_amounts_that_cards_can_take() {
         ("KWD", 14_885, 0, [14_885; 3]),
     ] {
         let order = form(&[("pen", 3, price)], json!([line("discount", discount, "")]));
-        let mut world = placed(OrderBody { currency: currency.into(), ..order });
+        let mut world = placed(OrderDraft { currency: currency.into(), ..order });
         world.settle(Mood::Approve);
         act(&mut world, "ship", json!({})).expect("confirmed");
         assert_eq!([(); 3].map(|()| act(&mut world, "return", units("pen", 1))), expected.map(Ok));

@@ -7,7 +7,7 @@ use crate::{
     money::AMOUNT_MAX,
     order::{
         self, RESERVATION_TTL_MS,
-        api::{cancel::CancelBody, place::OrderBody},
+        api::{cancel::CancelOrder, draft::OrderDraft},
     },
     stock::{Command, ON_HAND_MAX},
 };
@@ -28,7 +28,7 @@ fn every_wrong_field_is_named_at_once() {
     let body = r#"{"customer_id": "", "currency": "dollar", "payment_method": "pm_card_ok", "items": [
         {"sku": "apple", "quantity": 0, "unit_price": 5},
         {"sku": "a\tb", "quantity": -1, "unit_price": -5}], "metadata": {"": "x"}}"#;
-    let order: OrderBody = serde_json::from_str(body).expect("parses");
+    let order: OrderDraft = serde_json::from_str(body).expect("parses");
     let expected = [
         "customer_id",
         "currency",
@@ -51,9 +51,9 @@ fn the_number_of_lines_is_bounded() {
 #[test]
 fn money_that_overflows_is_refused() {
     let mut order = order_of(&[("apple", 2)]);
-    order.items[0].unit_price = AMOUNT_MAX;
+    order.items[0].unit_price = Some(AMOUNT_MAX);
     assert_eq!(wrong(order.clone().validate()), ["items"]);
-    order.items[0].unit_price = i64::MAX;
+    order.items[0].unit_price = Some(i64::MAX);
     assert_eq!(wrong(order.validate()).first().map(String::as_str), Some("items[0].unit_price"));
 }
 
@@ -77,9 +77,9 @@ fn unknown_fields_are_refused_while_parsing() {
 
 #[test]
 fn a_cancel_needs_no_reason_but_bounds_it() {
-    let empty: CancelBody = serde_json::from_str("{}").expect("parses");
+    let empty: CancelOrder = serde_json::from_str("{}").expect("parses");
     assert_eq!(empty.validate(), Ok(order::Command::CancelItems { items: Vec::new(), reason: "requested".into() }));
-    let long: CancelBody = serde_json::from_value(serde_json::json!({"reason": "x".repeat(501)})).expect("parses");
+    let long: CancelOrder = serde_json::from_value(serde_json::json!({"reason": "x".repeat(501)})).expect("parses");
     assert_eq!(wrong(long.validate()), ["reason"]);
 }
 

@@ -15,7 +15,7 @@ use crate::{
             records::{self, Refund, Source},
         },
     },
-    order::{self, Rejection, api::place::OrderBody},
+    order::{self, Rejection, api::draft::OrderDraft},
     payment::{self, History, Report},
     webhooks::events::apply,
 };
@@ -62,7 +62,7 @@ pub struct Shop {
 }
 
 impl Shop {
-    pub fn place(order: OrderBody, method: Method) -> Self {
+    pub fn place(order: OrderDraft, method: Method) -> Self {
         let world = placed(order);
         let total = view(&world).total.amount();
         let intent = json!({"id": INTENT, "status": "requires_confirmation", "amount": total, "currency": "eur"});

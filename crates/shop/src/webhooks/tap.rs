@@ -62,7 +62,7 @@ mod tests {
     use super::*;
     use crate::{
         Order,
-        order::{self, api::place::OrderBody},
+        order::{self, api::draft::OrderDraft},
         webhooks::{
             COPY_VALID,
             endpoints::{Command, Endpoints, Settings, State, What},
@@ -98,7 +98,7 @@ mod tests {
     fn told(known: Option<&[&str]>) -> Vec<String> {
         let body = json!({"customer_id": "c", "currency": "USD", "payment_method": "pm",
             "items": [{"sku": "mug", "quantity": 1, "unit_price": 1}]});
-        let place: OrderBody = serde_json::from_value(body).expect("an order");
+        let place: OrderDraft = serde_json::from_value(body).expect("an order");
         let command = place.validate().expect("valid");
         let state = order::OrderState::default();
         let Decision::Accept { events, .. } = Order::decide(&state, command, &CONTEXT) else { panic!("placed") };

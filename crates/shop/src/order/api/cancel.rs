@@ -35,7 +35,7 @@ pub(super) fn routes() -> Routes {
 #[utoipa::path(
     post, operation_id = "cancel_order", path = "/v1/orders/{id}/cancel", tag = "orders",
     params(("id" = String, Path), DryRun, SettleHeaders),
-    request_body(content = Option<CancelBody>, example = json!({"reason": "changed my mind"})),
+    request_body(content = Option<CancelOrder>, example = json!({"reason": "changed my mind"})),
     responses(
         (status = 200, description = "The order, on its way back", body = OrderView),
         (status = 409, response = ProblemResponse),
@@ -44,9 +44,9 @@ pub(super) fn routes() -> Routes {
 async fn cancel(
     Path(id): Path<String>,
     dry_run: DryRun,
-    OptionalChange(order): OptionalChange<CancelBody>,
+    OptionalChange(order): OptionalChange<CancelOrder>,
 ) -> Result<Response, Problem> {
-    change_or_preview(id, dry_run, order, CancelBody::validate).await
+    change_or_preview(id, dry_run, order, CancelOrder::validate).await
 }
 
 /// Resolve an order that needs attention, with one of its `actions`.
@@ -65,35 +65,39 @@ async fn cancel(
 )]
 async fn resolve(Path(id): Path<String>, dry_run: DryRun, order: Change<ResolveOrder>) -> Result<Response, Problem> {
     let can_record = order.api.cluster.supports(Feature::AcknowledgedRefunds);
-    let command = move |body: ResolveOrder| match body.validate()? {
-        Command::Resolve(Resolution::Acknowledge) if can_record => Ok(Command::Acknowledge),
-        command => Ok(command),
-    };
+    let command = move |body: ResolveOrder| body.validate().map(|command| recorded(command, can_record));
     change_or_preview(id, dry_run, order, command).await
 }
 
+/// Makes the order record an acknowledged refund, if the cluster can store that.
+pub(crate) fn recorded(command: Command, can_record: bool) -> Command {
+    match command {
+        Command::Resolve(Resolution::Acknowledge) if can_record => Command::Acknowledge,
+        command => command,
+    }
+}
+
 /// Body of `POST /v1/orders/{id}/cancel`; it may be empty.
-#[derive(Debug, Default, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[schema(as = CancelOrder)]
-pub(crate) struct CancelBody {
+pub struct CancelOrder {
     /// Units of a paid order that will not be shipped. If absent, everything that is not shipped.
     #[serde(default)]
     #[schema(min_items = 1, max_items = 1500)]
-    items: Option<Vec<ParcelLine>>,
+    pub(crate) items: Option<Vec<ParcelLine>>,
     /// The reason for the cancellation, as free text. If absent, `requested`.
     #[serde(default)]
     #[schema(min_length = 1, max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
-    reason: Option<String>,
+    pub(crate) reason: Option<String>,
     /// `false` writes the units off, for example because they are broken. Such a request is always strict.
     #[serde(default)]
-    restock: Option<bool>,
+    pub(crate) restock: Option<bool>,
     /// `true` cancels a whole order even if it needs attention. Without it, such an order responds with 409.
     #[serde(default)]
-    strict: Option<bool>,
+    pub(crate) strict: Option<bool>,
     /// The whole refund, in place of the computed one. It may be 0. Such a request is always strict.
     #[serde(default)]
-    refund: Option<ChosenRefund>,
+    pub(crate) refund: Option<ChosenRefund>,
 }
 
 /// Body of `POST /v1/orders/{id}/resolve`.
@@ -106,8 +110,8 @@ pub(crate) struct ResolveOrder {
     action: Resolution,
 }
 
-impl CancelBody {
-    pub fn validate(self) -> Result<Command, Vec<FieldError>> {
+impl CancelOrder {
+    pub(crate) fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let items = check_lines(&mut checks, self.items);
         let reason = self.reason.inspect(|reason| checks.text("reason", reason, REASON_CHARS_MAX));
@@ -124,7 +128,7 @@ impl CancelBody {
 }
 
 impl ResolveOrder {
-    pub fn validate(self) -> Result<Command, Vec<FieldError>> {
+    pub(crate) fn validate(self) -> Result<Command, Vec<FieldError>> {
         Ok(Command::Resolve(self.action))
     }
 }

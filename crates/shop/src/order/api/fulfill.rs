@@ -93,11 +93,11 @@ pub struct FulfillOrder {
     /// The items that were shipped. If absent, everything that is left.
     #[serde(default)]
     #[schema(min_items = 1, max_items = 1500)]
-    pub items: Option<Vec<ParcelLine>>,
+    pub(crate) items: Option<Vec<ParcelLine>>,
     /// The carrier's tracking number.
     #[serde(default)]
     #[schema(min_length = 1, max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
-    pub tracking: Option<String>,
+    pub(crate) tracking: Option<String>,
 }
 
 /// Body of `PATCH /v1/orders/{id}/fulfillments/{fulfillment}`.
@@ -127,7 +127,7 @@ pub struct ParcelLine {
 
 impl FulfillOrder {
     /// Builds the command, or reports all wrong fields at once.
-    pub fn validate(self) -> Result<Command, Vec<FieldError>> {
+    pub(crate) fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let items = check_lines(&mut checks, self.items);
         let tracking = self.tracking.inspect(|tracking| checks.text("tracking", tracking, TRACKING_CHARS_MAX));
@@ -136,7 +136,7 @@ impl FulfillOrder {
 }
 
 impl UpdateFulfillment {
-    pub fn validate(self, fulfillment_id: String) -> Result<Command, Vec<FieldError>> {
+    pub(crate) fn validate(self, fulfillment_id: String) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let tracking = self.tracking.inspect(|tracking| checks.text("tracking", tracking, TRACKING_CHARS_MAX));
         checks.finish(Command::CorrectTracking { fulfillment_id, tracking })

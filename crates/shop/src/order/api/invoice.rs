@@ -73,33 +73,33 @@ async fn credit(Path(id): Path<String>, order: Change<CreditOrder>) -> Result<Re
 }
 
 /// Body of `POST /v1/orders/{id}/payments`.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(example = json!({"amount": {"amount": 500, "currency": "USD"}, "reference": "transfer 4711"}))]
-pub(crate) struct RecordPayment {
+pub struct RecordPayment {
     /// The money that has arrived: at most the order's `amount_due`.
-    amount: Amount,
+    pub(crate) amount: Amount,
     /// Your own text, such as the number of the transfer.
     #[serde(default)]
     #[schema(max_length = 140, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
-    reference: Option<String>,
+    pub(crate) reference: Option<String>,
 }
 
 /// Body of `POST /v1/orders/{id}/credits`.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(example = json!({"amount": {"amount": 590, "currency": "USD"}, "reason": "parcel refused"}))]
-pub(crate) struct CreditOrder {
+pub struct CreditOrder {
     /// The money that the customer no longer has to pay: at most the order's `amount_due`.
-    amount: Amount,
+    pub(crate) amount: Amount,
     /// The reason for the credit, as free text.
     #[serde(default)]
     #[schema(max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
-    reason: Option<String>,
+    pub(crate) reason: Option<String>,
 }
 
 impl RecordPayment {
-    pub fn validate(self) -> Result<Command, Vec<FieldError>> {
+    pub(crate) fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let amount = self.amount.check(&mut checks);
         let reference = checks.optional_text("reference", self.reference, REFERENCE_CHARS_MAX);
@@ -108,7 +108,7 @@ impl RecordPayment {
 }
 
 impl CreditOrder {
-    pub fn validate(self) -> Result<Command, Vec<FieldError>> {
+    pub(crate) fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let amount = self.amount.check(&mut checks);
         let reason = checks.optional_text("reason", self.reason, REASON_CHARS_MAX);

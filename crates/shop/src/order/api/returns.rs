@@ -34,7 +34,7 @@ pub(super) fn routes() -> Routes {
     post, operation_id = "return_order", path = "/v1/orders/{id}/returns", tag = "orders",
     params(("id" = String, Path), DryRun, SettleHeaders),
     request_body(
-        content = Option<ReturnBody>,
+        content = Option<ReturnOrder>,
         example = json!({"items": [{"sku": "mug-blue", "quantity": 1}], "reason": "chipped"}),
     ),
     responses(
@@ -49,9 +49,9 @@ pub(super) fn routes() -> Routes {
 async fn take_back(
     Path(id): Path<String>,
     dry_run: DryRun,
-    OptionalChange(order): OptionalChange<ReturnBody>,
+    OptionalChange(order): OptionalChange<ReturnOrder>,
 ) -> Result<Response, Problem> {
-    change_or_preview(id, dry_run, order, ReturnBody::validate).await
+    change_or_preview(id, dry_run, order, ReturnOrder::validate).await
 }
 
 /// Refund money without a return: a part of what was paid, or all of it.
@@ -75,41 +75,40 @@ async fn refund(
 }
 
 /// Body of `POST /v1/orders/{id}/returns`; it may be empty.
-#[derive(Debug, Default, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[schema(as = ReturnOrder)]
-pub(crate) struct ReturnBody {
+pub struct ReturnOrder {
     /// The items that came back. If absent, everything that was shipped and has not come back.
     #[serde(default)]
     #[schema(min_items = 1, max_items = 1500)]
-    items: Option<Vec<ParcelLine>>,
+    pub(crate) items: Option<Vec<ParcelLine>>,
     /// Why the items came back, as free text.
     #[serde(default)]
     #[schema(min_length = 1, max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
-    reason: Option<String>,
+    pub(crate) reason: Option<String>,
     /// `false` leaves the items out of stock, for example because they are broken.
     #[serde(default)]
     #[schema(default = true)]
-    restock: Option<bool>,
+    pub(crate) restock: Option<bool>,
     /// `true` also refunds what was paid for shipping, with its tax. Shipping is refunded only once.
     #[serde(default)]
     #[schema(default = false)]
-    refund_shipping: Option<bool>,
+    pub(crate) refund_shipping: Option<bool>,
     /// The whole refund, in place of the computed one. It may be 0.
     #[serde(default)]
-    refund: Option<ChosenRefund>,
+    pub(crate) refund: Option<ChosenRefund>,
 }
 
 /// Integer minor units of the order's currency.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct ChosenRefund {
+pub(crate) struct ChosenRefund {
     /// Minor units: cents for USD, yen for JPY.
     #[schema(minimum = 0, maximum = 999_999_999_999_999_u64)]
-    amount: i64,
+    pub(crate) amount: i64,
     /// An ISO 4217 code, such as `USD`.
     #[schema(value_type = Currency)]
-    currency: String,
+    pub(crate) currency: String,
 }
 
 /// Body of `POST /v1/orders/{id}/refunds`; it may be empty.
@@ -119,15 +118,15 @@ pub(super) struct ChosenRefund {
 pub struct RefundOrder {
     /// If absent, everything that was paid and is not refunded yet.
     #[serde(default)]
-    pub amount: Option<Amount>,
+    pub(crate) amount: Option<Amount>,
     /// The reason for the refund, as free text.
     #[serde(default)]
     #[schema(min_length = 1, max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
-    pub reason: Option<String>,
+    pub(crate) reason: Option<String>,
 }
 
-impl ReturnBody {
-    pub fn validate(self) -> Result<Command, Vec<FieldError>> {
+impl ReturnOrder {
+    pub(crate) fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let items = check_lines(&mut checks, self.items);
         let reason = self.reason.inspect(|reason| checks.text("reason", reason, REASON_CHARS_MAX));
@@ -151,7 +150,7 @@ impl ChosenRefund {
 
 impl RefundOrder {
     /// Builds the command, or reports all wrong fields at once.
-    pub fn validate(self) -> Result<Command, Vec<FieldError>> {
+    pub(crate) fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let amount = self.amount.and_then(|amount| amount.check(&mut checks));
         let reason = self.reason.inspect(|reason| checks.text("reason", reason, REASON_CHARS_MAX));

@@ -6,7 +6,7 @@ mod payments;
 pub use lines::{AdjustmentView, ItemView};
 pub use payments::{CreditView, PaymentKind, PaymentStatus, ReceiptView};
 
-use super::place::{AdjustmentBody, ItemBody};
+use super::draft::{AdjustmentDraft, ItemDraft};
 use crate::{
     Currency, Money,
     gateway::cards,
@@ -21,6 +21,7 @@ use crate::{
 };
 use quorate_entity::wire;
 use quorate_http::{Api, resource::Shown, time::rfc3339};
+use quorate_runtime::Cluster;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
@@ -29,6 +30,7 @@ use utoipa::ToSchema;
 /// An order, with its reservations, shipments, returns and refunds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 #[schema(as = Order)]
+#[non_exhaustive]
 pub struct OrderView {
     /// The id of the order, as used in paths.
     #[schema(example = "ord_6h303vaz912sekgbtnhkqjstc6")]
@@ -48,14 +50,14 @@ pub struct OrderView {
     /// Your own id for the customer.
     pub customer_id: String,
     /// The lines as they were ordered.
-    #[schema(value_type = Vec<ItemBody>)]
+    #[schema(value_type = Vec<ItemDraft>)]
     pub items: Vec<ItemView>,
     /// The currency of all amounts in the order.
     pub currency: Currency,
     /// The price of all items.
     pub subtotal: Money,
     /// Shipping, tax and discounts.
-    #[schema(value_type = Vec<AdjustmentBody>)]
+    #[schema(value_type = Vec<AdjustmentDraft>)]
     pub adjustments: Vec<AdjustmentView>,
     /// `subtotal` + shipping + tax − discounts. A tax that is `included` does not count.
     pub total: Money,
@@ -270,6 +272,7 @@ pub struct RefundView {
 
 impl OrderView {
     /// `None` for an order that was never placed.
+    #[doc(hidden)]
     pub fn of(id: &str, state: &OrderState, version: u64) -> Option<Self> {
         let details = state.details.as_deref()?;
         let money = |amount| Money::new(amount, details.total.currency()).ok();
@@ -357,17 +360,22 @@ impl Shown for Order {
         view.is_settled()
     }
 
-    async fn others_follow(api: &Api, id: &str, view: &OrderView, deadline: Instant) {
-        if view.status == Status::Confirmed {
-            let skus = view.reservations.iter().map(|leg| leg.sku.as_str());
-            stock::until_committed::<Self>(&api.cluster, id, view.version, &Owner::order(id), skus, deadline).await;
-        }
-        if let Some(parcel) = view.fulfillments.last().filter(|parcel| parcel.created_at == view.updated_at) {
-            let stocked: BTreeSet<_> = view.reservations.iter().map(|leg| leg.sku.as_str()).collect();
-            let mut skus: Vec<_> = parcel.items.iter().map(|item| item.sku.as_str()).collect();
-            skus.retain(|sku| stocked.contains(sku));
-            stock::until_cleared(&api.cluster, &parcel.id, skus.into_iter(), deadline).await;
-        }
+    fn others_follow(api: &Api, id: &str, view: &OrderView, deadline: Instant) -> impl Future<Output = ()> + Send {
+        stocks_follow(&api.cluster, id, view, deadline)
+    }
+}
+
+/// Waits until the stocks show the sale or the last shipment of an order, but not beyond `deadline`.
+pub(crate) async fn stocks_follow(cluster: &Cluster, id: &str, view: &OrderView, deadline: Instant) {
+    if view.status == Status::Confirmed {
+        let skus = view.reservations.iter().map(|leg| leg.sku.as_str());
+        stock::until_committed::<Order>(cluster, id, view.version, &Owner::order(id), skus, deadline).await;
+    }
+    if let Some(parcel) = view.fulfillments.last().filter(|parcel| parcel.created_at == view.updated_at) {
+        let stocked: BTreeSet<_> = view.reservations.iter().map(|leg| leg.sku.as_str()).collect();
+        let mut skus: Vec<_> = parcel.items.iter().map(|item| item.sku.as_str()).collect();
+        skus.retain(|sku| stocked.contains(sku));
+        stock::until_cleared(cluster, &parcel.id, skus.into_iter(), deadline).await;
     }
 }
 

@@ -21,7 +21,7 @@ use quorate_http::{
 };
 use serde_json::json;
 
-pub(super) const ROUTE: &str = "/v1/orders";
+pub(crate) const ROUTE: &str = "/v1/orders";
 
 /// Changes an order that exists.
 pub(super) async fn change<T>(
@@ -83,7 +83,7 @@ pub(super) fn write(
     written.and_then(move |response| async move { Ok(erasure::redact_replay::<Order>(&cluster, id, response).await) })
 }
 
-fn rejected(id: &str, reason: &Rejection) -> Problem {
+pub(crate) fn rejected(id: &str, reason: &Rejection) -> Problem {
     match reason {
         Rejection::NotFound => Problem::not_found("order", id),
         // Only after the stored reply for the key has expired. Until then, a retry gets that reply.

@@ -1,25 +1,14 @@
-//! `PATCH /v1/reservations/{id}`: changes the items of a held reservation.
+//! Changes the items of a held reservation.
 
-use super::{follow, not_allowed, not_yet, out_of_stock, rejected, view};
+use super::{Write, Written, follow, not_allowed, not_yet, out_of_stock, rejected, view};
 use crate::{
-    Reservation, ReservationView,
-    openapi::{ProblemResponse, WriteHeaders},
-    reservation::{ChangeReservation, Command, Fact, Refused, Rejection, Reply, State, Status},
-};
-use axum::{
-    extract::Path,
-    http::StatusCode,
-    response::{IntoResponse, Response},
+    Reservation,
+    reservation::{Fact, Refused, Rejection, Reply, State, Status},
 };
 use quorate_entity::{Condition, Entity};
 use quorate_http::{
-    Api, Routes,
-    change::{Change, Form},
-    extract::entity_id,
     problem::{Code, Problem},
-    reply,
     resource::no_answer,
-    routes,
 };
 use quorate_runtime::{
     __private::Feature,
@@ -30,58 +19,34 @@ use tokio::time::Instant;
 /// Events read at a time while searching for the end of a change.
 const EVENTS_PER_READ: usize = 16;
 
-pub fn routes() -> Routes {
-    routes![change_items]
-}
-
-/// Change the items of a held reservation. It does not let go of the units that it keeps, and its expiry stays.
-///
-/// Responds with 200 once the new items are held. With 409 `out-of-stock`, the reservation holds its old items.
-#[utoipa::path(
-    patch, operation_id = "change_reservation", path = "/v1/reservations/{id}", tag = "reservations",
-    params(("id" = String, Path), WriteHeaders),
-    request_body = ChangeReservation,
-    responses(
-        (status = 200, description = "The reservation, with the new items", body = ReservationView),
-        (status = 409, response = ProblemResponse),
-    )
-)]
-pub async fn change_items(Path(id): Path<String>, reservation: Form<ChangeReservation>) -> Result<Response, Problem> {
-    let id = entity_id("reservation", id)?;
-    let change = reservation.check(ChangeReservation::validate)?;
-    let api = &change.api;
-    api.cluster.require(Feature::ReservationChanges)?;
-    let entity = api.cluster.entity::<Reservation>(id.as_str());
-    let Answer { reply, version, replayed, receipt } = ask_in_turn(&entity, &change).await?;
-    let Reply::Reservation(state) = reply else { return Err(no_answer::<Reservation>(&id)) };
+/// Waits until the reservation holds the new items. After an error, it holds its old ones.
+pub(crate) async fn change_items(id: &str, write: Write) -> Result<Written, Problem> {
+    write.cluster.require(Feature::ReservationChanges)?;
+    let entity = write.cluster.entity::<Reservation>(id);
+    let Answer { reply, version, replayed, receipt } = ask_in_turn(&entity, &write).await?;
+    let Reply::Reservation(state) = reply else { return Err(no_answer::<Reservation>(id)) };
     let Ended { state, version, refusal } =
-        until_ended(api, &entity, *state, version).await.ok_or_else(|| not_yet(&id))?;
-    if let Some(refusal) = refusal {
-        let mut response = refusal.into_response();
-        if replayed {
-            reply::mark_replayed(&mut response);
-        }
-        return Ok(response);
+        until_ended(&write, &entity, *state, version).await.ok_or_else(|| not_yet(id))?;
+    match refusal {
+        Some(refusal) => Err(Problem { replayed, ..refusal }),
+        None => Ok(Written { view: view(id, &state, version)?, replayed, receipt }),
     }
-    let written = reply::written(StatusCode::OK, &view(&id, &state, version)?, version, replayed);
-    Ok(reply::with_receipt(written, receipt))
 }
 
 /// Sends the command at a version without another change in progress. The idempotency key would keep a rejection for
 /// good, but it does not keep a version mismatch.
-async fn ask_in_turn(entity: &EntityRef<Reservation>, change: &Change<Command>) -> Result<Answer<Reply>, Problem> {
-    let condition = change.conditions.condition();
-    let deadline = Instant::now() + change.api.options.write_timeout;
+async fn ask_in_turn(entity: &EntityRef<Reservation>, write: &Write) -> Result<Answer<Reply>, Problem> {
+    let deadline = Instant::now() + write.timeout;
     loop {
         let mut found = entity.state(Consistency::Linearizable).await?;
         if found.state.is_changing() {
-            let ended = follow(&change.api, entity, found.version, |state| !state.is_changing()).await;
+            let ended = follow(write, entity, found.version, |state| !state.is_changing()).await;
             found = ended.ok_or_else(|| not_yet(entity.id()))?;
         }
         // If the client's condition fails, a repeated key still gets its first answer.
-        let is_allowed = condition.holds(found.version);
+        let is_allowed = write.condition.holds(found.version);
         let if_version = Some(if is_allowed { found.version } else { Condition::NEVER });
-        match entity.ask_with(change.value.clone(), AskOptions { if_version, ..change.ask_options() }).await {
+        match entity.ask_with(write.command.clone(), AskOptions { if_version, ..write.options.clone() }).await {
             Err(AskError::VersionMismatch { .. }) if is_allowed && Instant::now() < deadline => {}
             Err(AskError::VersionMismatch { .. }) if is_allowed => return Err(busy()),
             answer => {
@@ -104,10 +69,10 @@ struct Ended {
 }
 
 /// Reads the history after the request, so every retry gets the same result. `None` if the result is not known in time.
-async fn until_ended(api: &Api, entity: &EntityRef<Reservation>, state: State, version: u64) -> Option<Ended> {
+async fn until_ended(write: &Write, entity: &EntityRef<Reservation>, state: State, version: u64) -> Option<Ended> {
     let mut ended = Ended { state, version, refusal: None };
     while ended.state.is_changing() {
-        follow(api, entity, ended.version, |_| true).await?;
+        follow(write, entity, ended.version, |_| true).await?;
         let events = entity.history(ended.version, EVENTS_PER_READ, Consistency::Linearizable).await.ok()?;
         if events.is_empty() {
             return None;
