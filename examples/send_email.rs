@@ -7,7 +7,7 @@
 
 use anyhow::{Context as _, bail};
 use quorate::{
-    Cluster, Context, Decision, Effect, Entity,
+    Cluster, Draft, Effect,
     cluster::{Consistency, TaskContext, TaskError, TaskQueue},
     entity::{Retry, TaskOutcome},
 };
@@ -22,19 +22,11 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 
-struct Guest;
-
 /// The handler's input. It is stored in the log and the outbox, so keep changes compatible, as for events.
 #[derive(Serialize, Deserialize)]
 struct Mail {
     to: String,
     text: String,
-}
-
-#[derive(Serialize, Deserialize)]
-enum Command {
-    SignUp { address: String },
-    Mailed(Result<String, String>),
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -45,41 +37,39 @@ enum Event {
 }
 
 #[derive(Default, Clone, Serialize, Deserialize)]
-struct State {
+struct Guest {
     address: Option<String>,
     welcome: Option<Result<String, String>>,
 }
 
-impl Entity for Guest {
-    const TYPE: &'static str = "guest";
-    type State = State;
-    type Command = Command;
-    type Event = Event;
-    type Reply = ();
-    type Rejection = String;
-
-    fn decide(state: &State, command: Command, _: &Context<'_>) -> Decision<Self> {
-        match command {
-            Command::SignUp { .. } if state.address.is_some() => Decision::reject("signed up already"),
-            Command::SignUp { address } => {
-                let mail = Mail { to: address.clone(), text: "Welcome!".into() };
-                Decision::accept(vec![Event::SignedUp { address }], ()).with(Effect::job("send-email", "welcome", mail))
-            }
-            Command::Mailed(Ok(receipt)) => Decision::accept(vec![Event::Welcomed { receipt }], ()),
-            Command::Mailed(Err(reason)) => Decision::accept(vec![Event::NotWelcomed { reason }], ()),
+#[quorate::entity(name = "guest")]
+impl Guest {
+    fn sign_up(guest: &mut Draft<Self>, address: String) -> Result<(), String> {
+        if guest.state.address.is_some() {
+            return Err("signed up already".into());
         }
+        guest.effect(Effect::job("send-email", "welcome", Mail { to: address.clone(), text: "Welcome!".into() }));
+        guest.emit(Event::SignedUp { address });
+        Ok(())
     }
 
-    fn evolve(state: &mut State, event: &Event) {
+    fn mailed(guest: &mut Draft<Self>, result: Result<String, String>) {
+        guest.emit(match result {
+            Ok(receipt) => Event::Welcomed { receipt },
+            Err(reason) => Event::NotWelcomed { reason },
+        });
+    }
+
+    fn evolve(&mut self, event: &Event) {
         match event {
-            Event::SignedUp { address } => state.address = Some(address.clone()),
-            Event::Welcomed { receipt } => state.welcome = Some(Ok(receipt.clone())),
-            Event::NotWelcomed { reason } => state.welcome = Some(Err(reason.clone())),
+            Event::SignedUp { address } => self.address = Some(address.clone()),
+            Event::Welcomed { receipt } => self.welcome = Some(Ok(receipt.clone())),
+            Event::NotWelcomed { reason } => self.welcome = Some(Err(reason.clone())),
         }
     }
 
-    fn task_finished(outcome: TaskOutcome) -> Option<Command> {
-        Some(Command::Mailed(outcome.read()))
+    fn task_finished(outcome: TaskOutcome) -> Option<GuestCommand> {
+        Some(GuestCommand::Mailed { result: outcome.read() })
     }
 }
 
@@ -121,7 +111,7 @@ async fn main() -> anyhow::Result<()> {
         .await?;
 
     for (guest, address) in [("ada", "ada@example.org"), ("nobody", "nobody@example.org")] {
-        cluster.entity::<Guest>(guest).ask(Command::SignUp { address: address.into() }).await?;
+        cluster.entity::<Guest>(guest).sign_up(address.into()).await?;
         match welcome(&cluster, guest).await? {
             Ok(receipt) => println!("{guest}: {receipt}"),
             Err(reason) => println!("{guest}: given up: {reason}"),

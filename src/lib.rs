@@ -4,28 +4,22 @@
 //! use quorate::prelude::*;
 //! use serde::{Deserialize, Serialize};
 //!
-//! struct Counter;
+//! #[derive(Clone, Default, Serialize, Deserialize)]
+//! struct Counter(u64);
 //!
 //! #[derive(Clone, Serialize, Deserialize)]
 //! struct Added(u64);
 //!
-//! impl Entity for Counter {
-//!     const TYPE: &'static str = "counter";
-//!     type State = u64;
-//!     type Command = u64;
-//!     type Event = Added;
-//!     type Reply = u64;
-//!     type Rejection = String;
-//!
-//!     fn decide(state: &u64, add: u64, _: &Context<'_>) -> Decision<Self> {
-//!         match state.checked_add(add) {
-//!             Some(sum) => Decision::accept(vec![Added(add)], sum),
-//!             None => Decision::reject("the counter is full".to_owned()),
-//!         }
+//! #[quorate::entity(name = "counter")]
+//! impl Counter {
+//!     fn add(counter: &mut Draft<Self>, amount: u64) -> Result<u64, String> {
+//!         let sum = counter.state.0.checked_add(amount).ok_or("the counter is full")?;
+//!         counter.emit(Added(amount));
+//!         Ok(sum)
 //!     }
 //!
-//!     fn evolve(state: &mut u64, event: &Added) {
-//!         *state += event.0;
+//!     fn evolve(&mut self, event: &Added) {
+//!         self.0 += event.0;
 //!     }
 //! }
 //!
@@ -34,8 +28,8 @@
 //!     // For a real node: `Cluster::builder(Config::from_file_and_env("node.toml")?)`.
 //!     let cluster = Cluster::in_memory(3).entity::<Counter>().start().await?;
 //!     let visits = cluster.entity::<Counter>("visits");
-//!     assert_eq!(visits.ask_once("request-17", 1u64).await?, 1);
-//!     assert_eq!(visits.ask_once("request-17", 1u64).await?, 1, "it counts once");
+//!     assert_eq!(visits.add(1).once("request-17").await?, 1);
+//!     assert_eq!(visits.add(1).once("request-17").await?, 1, "it counts once");
 //!     cluster.shutdown().await;
 //!     Ok(())
 //! }
@@ -45,13 +39,15 @@
 //! at a time. Its events are replicated to a quorum of peers and stored on local disks.
 //!
 //! An entity is two pure functions: `decide` turns a command into events, and `evolve` applies an event to the state.
-//! docs/rust/library.md is the guide, and examples/booking is a whole app.
+//! The attribute [`macro@entity`] writes `decide` from one function for each command. docs/rust/library.md is the guide,
+//! and examples/booking is a whole app.
 //!
 //! This package is the public API, the whole configuration, and the command `quorate`. The parts are in crates/:
 //!
 //! | crate | is |
 //! |---|---|
-//! | [`entity`] | the programming model: `decide`, `evolve`, effects, encodings, ids |
+//! | [`entity`](mod@entity) | the programming model: `decide`, `evolve`, effects, encodings, ids |
+//! | `quorate_macros` | the attribute [`macro@entity`] |
 //! | [`quorate_storage`] | the journal and the state store of one node |
 //! | [`quorate_net`] | links between nodes, and gossip |
 //! | [`quorate_runtime`] | replication, the catalog, shards, the cluster handle |
@@ -76,6 +72,7 @@
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::disallowed_methods))]
 
+pub mod calls;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod cli;
@@ -93,6 +90,7 @@ pub mod outbound;
 pub mod prelude;
 #[cfg(feature = "shop")]
 pub mod shop;
+mod short_form;
 #[cfg(feature = "http")]
 mod signals;
 mod stored;
@@ -107,8 +105,93 @@ pub use cluster::{
 };
 pub use config::Config;
 pub use entity::{Context, Decision, Draft, Effect, Entity, Published};
+/// Makes an [`Entity`] of an `impl` block, whose functions with a [`Draft`] become commands with [typed calls](calls).
+/// docs/rust/short-form.md is the guide.
+///
+/// ```
+/// use quorate::prelude::*;
+///
+/// #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+/// struct Lamp(bool);
+///
+/// #[quorate::entity(name = "lamp", http = "/v1/lamps", get(state), post(toggle))]
+/// impl Lamp {
+///     fn toggle(lamp: &mut Draft<Self>) -> bool {
+///         lamp.emit(!lamp.state.0);
+///         lamp.state.0
+///     }
+///
+///     fn evolve(&mut self, is_on: &bool) {
+///         self.0 = *is_on;
+///     }
+/// }
+///
+/// let builder = Cluster::in_memory(1).app(Lamp::with_routes());
+/// ```
+///
+/// An alias of `Result` does not compile, because its errors would count as replies:
+///
+/// ```compile_fail,E0080
+/// # struct Lamp;
+/// type Outcome = Result<bool, String>;
+///
+/// #[quorate::entity(name = "lamp")]
+/// impl Lamp {
+///     fn toggle(_: &mut quorate::Draft<Self>) -> Outcome { Err("it is broken".into()) }
+/// #   fn evolve(_: &mut bool, _: &bool) {}
+/// }
+/// ```
+///
+/// Neither does a codec that stores commands by their position:
+///
+/// ```compile_fail,E0080
+/// # use quorate::entity::Codec;
+/// # struct Lamp;
+/// #[quorate::entity(name = "lamp")]
+/// impl Lamp {
+///     const CODEC: Codec = Codec::Bincode;
+/// #   fn toggle(_: &mut quorate::Draft<Self>) {}
+/// #   fn evolve(_: &mut bool, _: &bool) {}
+/// }
+/// ```
+///
+/// The compiler warns of routes that no node gets:
+///
+/// ```compile_fail
+/// #![deny(dead_code)]
+/// # struct Lamp;
+/// #[quorate::entity(name = "lamp", http = "/v1/lamps", post(toggle))]
+/// impl Lamp {
+/// #   fn toggle(_: &mut quorate::Draft<Self>) {}
+/// #   fn evolve(_: &mut bool, _: &bool) {}
+/// }
+///
+/// let _builder = quorate::Cluster::in_memory(1).entity::<Lamp>(); // `with_routes` is never used
+/// ```
+///
+pub use quorate_macros::entity;
 pub use quorate_telemetry::{Traceparent, facade as metrics};
 pub use quorate_testing as testing;
+
+/// For the output of `#[quorate::entity]`. It is no API, and may change in any release.
+#[doc(hidden)]
+pub mod __private {
+    pub use crate::short_form::{
+        probe::{NoResult, Probe},
+        unpack::Unpack,
+    };
+    pub use serde;
+
+    /// The routes of an entity.
+    #[cfg(feature = "http")]
+    pub mod http {
+        pub use crate::short_form::http::{
+            description::{NoSchema, Operation, Parameter},
+            routes::Routes,
+        };
+        pub use quorate_http::extract::parse;
+    }
+}
 
 /// Runs the Rust block of the README.
 #[cfg(doctest)]
@@ -124,6 +207,11 @@ struct Guide;
 #[cfg(doctest)]
 #[doc = include_str!("../docs/rust/program.md")]
 struct ProgramGuide;
+
+/// Runs the Rust blocks of the page about the short form.
+#[cfg(doctest)]
+#[doc = include_str!("../docs/rust/short-form.md")]
+struct ShortFormGuide;
 
 /// Compiles the Rust blocks of the page about entities.
 #[cfg(doctest)]

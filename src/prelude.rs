@@ -12,6 +12,7 @@ pub use crate::shop::Shop;
 #[cfg(feature = "work")]
 pub use crate::work::Work;
 pub use crate::{
+    calls::WorldCalls as _,
     cluster::{
         App, AskError, AskOptions, Builder, Cluster, Consistency, EntityRef, Hosted, Hosting, Idempotency, Listing,
         Placed, TaskContext, TaskError, TaskQueue, Unavailable,

@@ -2,7 +2,7 @@
 //!
 //! The feed sends one bid per line, and repeats all of them on a new connection. The lot rejects those that it has.
 
-use crate::lot::{Bid, Lot};
+use crate::lot::{Lot, LotCalls};
 use quorate::prelude::*;
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use tokio::{
@@ -63,7 +63,7 @@ impl Actor for Floor {
     ) -> Result<(), ActorProcessingErr> {
         let Placed { cluster, id, .. } = &self.0;
         match message {
-            Message::Line(line) => match cluster.entity::<Lot>(id).ask(serde_json::from_str::<Bid>(&line)?).await {
+            Message::Line(line) => match cluster.entity::<Lot>(id).bid(serde_json::from_str(&line)?).await {
                 Ok(()) | Err(AskError::Rejected(_)) => {}
                 Err(error) => return Err(error.into()),
             },

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 /// The only lot of this auction.
 pub const ID: &str = "clock";
 
+/// Its state is the highest amount.
 pub struct Lot;
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -14,20 +15,14 @@ pub struct Bid {
     pub amount: u32,
 }
 
-impl Entity for Lot {
-    const TYPE: &'static str = "lot";
-    /// The highest amount.
-    type State = u32;
-    type Command = Bid;
-    type Event = Bid;
-    type Reply = ();
-    type Rejection = String;
-
-    fn decide(highest: &u32, bid: Bid, _: &Context<'_>) -> Decision<Self> {
-        if bid.amount <= *highest {
-            return Decision::reject(format!("Bid more than {highest}."));
+#[quorate::entity(name = "lot")]
+impl Lot {
+    fn bid(lot: &mut Draft<Self>, bid: Bid) -> Result<(), String> {
+        if bid.amount <= lot.state {
+            return Err(format!("Bid more than {}.", lot.state));
         }
-        Decision::accept(vec![bid], ())
+        lot.emit(bid);
+        Ok(())
     }
 
     fn evolve(highest: &mut u32, bid: &Bid) {

@@ -2,7 +2,7 @@
 
 use crate::{
     floor::Floor,
-    lot::{self, Bid, Lot},
+    lot::{self, Bid, Lot, LotCalls},
 };
 use axum::{
     Json, Router,
@@ -34,7 +34,7 @@ async fn floor(State(cluster): State<Cluster>) -> Result<String, Problem> {
 }
 
 async fn bid(State(cluster): State<Cluster>, Json(bid): Json<Bid>) -> Result<(), Problem> {
-    Ok(cluster.entity::<Lot>(lot::ID).ask(bid).await?)
+    Ok(cluster.entity::<Lot>(lot::ID).bid(bid).await?)
 }
 
 async fn watch(State(cluster): State<Cluster>, Path(after): Path<u64>, upgrade: WebSocketUpgrade) -> Response {

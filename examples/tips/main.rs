@@ -14,16 +14,10 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(50);
 /// Its state is the number of its tips.
 struct Jar;
 
-impl Entity for Jar {
-    const TYPE: &'static str = "jar";
-    type State = u64;
-    type Command = ();
-    type Event = ();
-    type Reply = ();
-    type Rejection = String;
-
-    fn decide(_: &u64, (): (), _: &Context<'_>) -> Decision<Self> {
-        Decision::accept(vec![()], ())
+#[quorate::entity(name = "jar")]
+impl Jar {
+    fn tip(jar: &mut Draft<Self>) {
+        jar.emit(());
     }
 
     fn evolve(tips: &mut u64, (): &()) {
@@ -35,7 +29,7 @@ impl Entity for Jar {
 async fn tip_carelessly(State(cluster): State<Cluster>, Path(id): Path<String>) -> Result<(), Problem> {
     let jar = cluster.entity::<Jar>(id);
     loop {
-        if let Ok(reply) = timeout(ATTEMPT_TIMEOUT, jar.ask(())).await {
+        if let Ok(reply) = timeout(ATTEMPT_TIMEOUT, jar.tip()).await {
             return Ok(reply?);
         }
     }
@@ -45,7 +39,7 @@ async fn tip_carelessly(State(cluster): State<Cluster>, Path(id): Path<String>) 
 async fn tip(State(cluster): State<Cluster>, Path(id): Path<String>, key: IdempotencyKey) -> Result<(), Problem> {
     let jar = cluster.entity::<Jar>(id);
     loop {
-        if let Ok(reply) = timeout(ATTEMPT_TIMEOUT, jar.ask_once(key.clone(), ())).await {
+        if let Ok(reply) = timeout(ATTEMPT_TIMEOUT, jar.tip().once(key.clone())).await {
             return Ok(reply?);
         }
     }

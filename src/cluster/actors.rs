@@ -19,6 +19,42 @@ pub struct Placed {
 impl Builder {
     /// Registers a type of hosted actors. `make` returns an actor and the arguments of its `pre_start`, for each start and
     /// restart. Register the same types on every node.
+    ///
+    /// ```
+    /// # use quorate::prelude::*;
+    /// use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
+    ///
+    /// struct Locator(Placed);
+    /// struct Where(RpcReplyPort<String>);
+    ///
+    /// impl ractor::Message for Where {}
+    ///
+    /// impl Hosted for Locator {
+    ///     const NAME: &'static str = "locator";
+    ///     type Request = ();
+    ///     type Reply = String;
+    ///
+    ///     fn message((): (), reply: RpcReplyPort<String>) -> Where {
+    ///         Where(reply)
+    ///     }
+    /// }
+    ///
+    /// impl Actor for Locator {
+    ///     type Msg = Where;
+    ///     type State = ();
+    ///     type Arguments = ();
+    ///
+    ///     async fn pre_start(&self, _: ActorRef<Where>, (): ()) -> Result<(), ActorProcessingErr> {
+    ///         Ok(())
+    ///     }
+    ///
+    ///     async fn handle(&self, _: ActorRef<Where>, Where(reply): Where, _: &mut ()) -> Result<(), ActorProcessingErr> {
+    ///         Ok(reply.send(self.0.cluster.name().to_owned())?)
+    ///     }
+    /// }
+    ///
+    /// let builder = Cluster::in_memory(1).actor(Hosting::always(["main"]), |placed| (Locator(placed), ()));
+    /// ```
     pub fn actor<A: Hosted>(
         self,
         hosting: Hosting,
@@ -33,6 +69,18 @@ impl Builder {
     ///
     /// The handler runs at the owner of each shard. After an error or a panic, it gets the same changes again. It waits
     /// until [`Cluster::set_feed`](super::Handle::set_feed) has turned the feed on for these types.
+    ///
+    /// ```
+    /// # use quorate::prelude::*;
+    /// use quorate::cluster::FeedBatch;
+    ///
+    /// async fn report(_: Cluster, changes: FeedBatch) -> anyhow::Result<()> {
+    ///     println!("{} orders have changed", changes.len());
+    ///     Ok(())
+    /// }
+    ///
+    /// let builder = Cluster::in_memory(1).app(Shop::new()).consumer("report", ["order"], report);
+    /// ```
     pub fn consumer<Fut, E: Display>(
         self,
         name: &str,

@@ -47,6 +47,11 @@ impl Builder {
 
     /// Registers an app with its entities, handlers and routes: `Shop::new()`, `Work::new()`, or one from
     /// [`app`](super::app()).
+    ///
+    /// ```
+    /// # use quorate::prelude::*;
+    /// let builder = Cluster::in_memory(1).app(Shop::new()).app(Work::new());
+    /// ```
     pub fn app(self, app: impl App) -> Self {
         app.register(self)
     }
@@ -83,13 +88,30 @@ impl Builder {
         self
     }
 
-    /// Registers an entity type. Register the same ones on every node.
+    /// Registers an entity type. Register the same ones on every node. A type with [routes of its own](macro@crate::entity)
+    /// needs `app(Type::with_routes())` instead.
+    ///
+    /// ```
+    #[doc = include_str!("../doc_counter.txt")]
+    /// let builder = Cluster::in_memory(1).entity::<Counter>();
+    /// ```
     pub fn entity<E: quorate_entity::Entity>(self) -> Self {
         self.map_runtime(|runtime| runtime.entity::<E>())
     }
 
     /// Registers an entity type, and lets the feed of changes show it. [`set_feed`](super::Handle::set_feed)
     /// chooses the types that it does show. Do the same on every node.
+    ///
+    /// ```
+    #[doc = include_str!("../doc_counter.txt")]
+    /// impl quorate::Published for Counter {
+    ///     fn view(_id: &str, count: &u64, _version: u64) -> Option<serde_json::Value> {
+    ///         Some(serde_json::json!({"count": count}))
+    ///     }
+    /// }
+    ///
+    /// let builder = Cluster::in_memory(1).publish::<Counter>();
+    /// ```
     pub fn publish<E: quorate_entity::Published>(self) -> Self {
         self.map_runtime(|runtime| runtime.publish::<E>())
     }
@@ -103,6 +125,11 @@ impl Builder {
     /// Registers the handler of the tasks called `name`. It runs at least once for each task. Its input is any type
     /// that can be decoded, its output any type that can be encoded; `Vec<u8>` is passed unchanged. The handler's
     /// queue sets the concurrency, rate and retries: see [`Builder::task_queue`].
+    ///
+    /// ```
+    /// # use quorate::prelude::*;
+    /// let builder = Cluster::in_memory(1).task_handler("greet", async |_, name: String| Ok(format!("Hello, {name}!")));
+    /// ```
     pub fn task_handler<P, R, F, Fut>(self, name: &str, handler: F) -> Self
     where
         P: DeserializeOwned + Send + 'static,
@@ -114,6 +141,12 @@ impl Builder {
     }
 
     /// Sets the options of the queue for the handler `name`. Set the same on every node.
+    ///
+    /// ```
+    /// # use quorate::prelude::*;
+    /// let four_at_once = TaskQueue { concurrency: Some(4), ..TaskQueue::default() };
+    /// let builder = Cluster::in_memory(1).task_handler("ping", async |_, (): ()| Ok(())).task_queue("ping", four_at_once);
+    /// ```
     pub fn task_queue(self, name: &str, queue: TaskQueue) -> Self {
         if self.parts.at_start.is_empty() {
             return self.map_runtime(|runtime| runtime.task_queue(name, queue));
@@ -124,6 +157,16 @@ impl Builder {
     }
 
     /// Like [`Builder::task_handler`], for a handler that asks entities.
+    ///
+    /// ```
+    #[doc = include_str!("../doc_counter.txt")]
+    /// async fn count(cluster: Cluster, task: TaskContext, page: String) -> Result<u64, TaskError> {
+    ///     let counted = cluster.entity::<Counter>(page).add(1).once(task.idempotency_key).await;
+    ///     counted.map_err(|error| TaskError::Retry(error.to_string()))
+    /// }
+    ///
+    /// let builder = Cluster::in_memory(1).entity::<Counter>().task_handler_with_cluster("count", count);
+    /// ```
     pub fn task_handler_with_cluster<P, R, F, Fut>(self, name: &str, handler: F) -> Self
     where
         P: DeserializeOwned + Send + 'static,
@@ -144,6 +187,14 @@ impl Builder {
     /// Runs a future in the background on each node, from its start. It is dropped when the node stops, but first gets up
     /// to 3 s if it has waited for [`Cluster::draining`](super::Handle::draining). After a panic, `run` is
     /// called again.
+    ///
+    /// ```
+    /// # use quorate::prelude::*;
+    /// let builder = Cluster::in_memory(1).service(async |cluster: Cluster| {
+    ///     cluster.draining().await;
+    ///     println!("{} stops", cluster.name());
+    /// });
+    /// ```
     pub fn service<Fut>(self, run: impl Fn(Cluster) -> Fut + Send + Sync + 'static) -> Self
     where
         Fut: Future<Output = ()> + Send + 'static,
@@ -162,6 +213,11 @@ impl Builder {
     }
 
     /// Changes the configuration before the start: of the node, or of every node of an in-memory cluster.
+    ///
+    /// ```
+    /// # use quorate::prelude::*;
+    /// let builder = Cluster::in_memory(1).configure(|config| config.shard.chain_max = 100);
+    /// ```
     pub fn configure(mut self, change: impl Fn(&mut Config) + Send + 'static) -> Self {
         // The lock lets two owners share a function that is not `Sync`.
         let change = Mutex::new(change);
@@ -178,6 +234,11 @@ impl Builder {
 
     /// Sets the version of the app, such as `env!("CARGO_PKG_VERSION")`. Versions are compared only for equality: see
     /// [`Cluster::all_members_run`](super::Handle::all_members_run). Operators see it in the list of members.
+    ///
+    /// ```
+    /// # use quorate::prelude::*;
+    /// let builder = Cluster::in_memory(1).app_version(env!("CARGO_PKG_VERSION"));
+    /// ```
     pub fn app_version(self, version: impl Into<String>) -> Self {
         self.map_runtime(|runtime| runtime.app_version(version))
     }
@@ -219,6 +280,15 @@ impl Builder {
     ///
     /// With the environment variable `QUORATE_AWAIT_RESTORE=1` and the feature `http`, a node of a new cluster first
     /// serves its own routes at `node.http`, until an operator has restored a backup there.
+    ///
+    /// ```
+    #[doc = include_str!("../doc_counter.txt")]
+    /// # #[tokio::main] async fn main() -> anyhow::Result<()> {
+    /// let cluster = Cluster::in_memory(1).entity::<Counter>().start().await?;
+    /// assert_eq!(cluster.entity::<Counter>("visits").add(1).await?, 1);
+    /// cluster.shutdown().await;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     /// The configuration is invalid, this build would misread the stored entities, or a port, a directory or another

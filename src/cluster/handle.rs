@@ -14,21 +14,56 @@ use std::{ops::Deref, path::PathBuf};
 /// The nodes stop in the background when the handle from [`Builder::start`], its clones and their
 /// [`EntityRef`](super::EntityRef)s are all dropped. The handles that services and job handlers get do not keep a node
 /// running.
+///
+/// ```
+#[doc = include_str!("../doc_counter.txt")]
+/// # #[tokio::main] async fn main() -> anyhow::Result<()> {
+/// let cluster = Cluster::in_memory(1).entity::<Counter>().start().await?;
+/// let visits = cluster.entity::<Counter>("visits");
+/// visits.add(2).await?;
+/// visits.ask_once("request-17", CounterCommand::Add { amount: 3 }).await?;
+/// assert_eq!(visits.state(Consistency::Linearizable).await?.state, 5);
+/// assert_eq!(visits.history(0, 10, Consistency::Linearizable).await?.len(), 2);
+/// cluster.shutdown().await;
+/// # Ok(()) }
+/// ```
 #[derive(Clone)]
 pub struct Cluster(pub(super) Handle);
 
 impl Cluster {
     /// A networked node with this configuration.
+    ///
+    /// ```no_run
+    /// # use quorate::prelude::*;
+    /// # #[tokio::main] async fn main() -> anyhow::Result<()> {
+    /// let cluster = Cluster::builder(Config::from_file_and_env("node.toml")?).start().await?;
+    /// # Ok(()) }
+    /// ```
     pub fn builder(config: Config) -> Builder {
         Builder::new(Handle::builder(config.runtime()), config, true)
     }
 
     /// One durable node in `data_dir`, without peers and ports.
+    ///
+    /// ```no_run
+    /// # use quorate::prelude::*;
+    /// # #[tokio::main] async fn main() -> anyhow::Result<()> {
+    /// let cluster = Cluster::single_node("quorate-data").app(Work::new()).start().await?;
+    /// # Ok(()) }
+    /// ```
     pub fn single_node(data_dir: impl Into<PathBuf>) -> Builder {
         Builder::new(Handle::single_node(data_dir), Config::default(), false)
     }
 
     /// `nodes` nodes in this process, with in-memory storage and links, and four shards. For tests and trials.
+    ///
+    /// ```
+    /// # use quorate::prelude::*;
+    /// # #[tokio::main] async fn main() -> anyhow::Result<()> {
+    /// let cluster = Cluster::in_memory(3).start().await?;
+    /// assert_eq!(cluster.members().len(), 3);
+    /// # Ok(()) }
+    /// ```
     pub fn in_memory(nodes: usize) -> Builder {
         Builder::new(Handle::in_memory(nodes), Config::default(), false)
     }
@@ -49,6 +84,15 @@ impl Cluster {
 
     /// For a cluster of several nodes in this process: the same handle, on node `index` (0-based, modulo the number
     /// of nodes). [`Builder::start`] returns a handle on node 0.
+    ///
+    /// ```
+    #[doc = include_str!("../doc_counter.txt")]
+    /// # #[tokio::main] async fn main() -> anyhow::Result<()> {
+    /// let cluster = Cluster::in_memory(3).entity::<Counter>().start().await?;
+    /// cluster.on_node(1).entity::<Counter>("visits").add(2).await?;
+    /// assert_eq!(cluster.on_node(2).entity::<Counter>("visits").add(3).await?, 5);
+    /// # Ok(()) }
+    /// ```
     #[must_use]
     pub fn on_node(&self, index: usize) -> Cluster {
         Self(self.0.on_node(index))

@@ -84,6 +84,15 @@ impl Cluster {
     /// The routes of the registered apps, the probes and the documentation, for mounting in your own
     /// server. If `http.tokens` are configured, these routes require one; your own app's routes do not. For
     /// administration, metrics or fewer routes, see [`Cluster::http_router_with`].
+    ///
+    /// ```
+    /// # use quorate::prelude::*;
+    /// use axum::{Router, routing::get};
+    ///
+    /// fn all_routes(cluster: &Cluster) -> Router {
+    ///     Router::new().route("/hello", get("Hello!")).merge(cluster.http_router())
+    /// }
+    /// ```
     pub fn http_router(&self) -> Router {
         self.http_router_with(&[RouteGroup::App, RouteGroup::Probes, RouteGroup::Docs])
     }
@@ -91,6 +100,15 @@ impl Cluster {
     /// The routes of these groups, for mounting in your own app. Without `http.tokens`, administration answers only
     /// requests from this machine. To recognise them, it needs an app that is served with
     /// `into_make_service_with_connect_info::<SocketAddr>()`.
+    ///
+    /// ```
+    /// # use quorate::prelude::*;
+    /// use quorate::http::RouteGroup::{Metrics, Probes};
+    ///
+    /// fn monitoring(cluster: &Cluster) -> axum::Router {
+    ///     cluster.http_router_with(&[Probes, Metrics])
+    /// }
+    /// ```
     pub fn http_router_with(&self, groups: &[RouteGroup]) -> Router {
         self.interface(&self.mounted().config.http).routes(groups)
     }

@@ -56,6 +56,16 @@ impl Cluster {
     /// [`Cluster::shutdown`](super::Handle::shutdown) is called. From this call on, these signals no longer end the
     /// process. SIGHUP, SIGUSR1 and SIGUSR2 only cause a line in the log.
     ///
+    /// ```no_run
+    /// # use quorate::prelude::*;
+    /// # #[tokio::main] async fn main() -> anyhow::Result<()> {
+    /// use axum::{Router, routing::get};
+    ///
+    /// let cluster = Cluster::builder(Config::from_file_and_env("node.toml")?).start().await?;
+    /// cluster.serve(Router::new().route("/hello", get("Hello!"))).await?;
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// [`ServeError`]. End the process then. The node is stopped, unless its drain was cut short.
     pub async fn serve(&self, routes: Router) -> Result<(), ServeError> {

@@ -35,6 +35,7 @@ mod settings;
 mod settling;
 #[path = "../support/rust/mod.rs"]
 mod support;
+mod wallet;
 mod wrong_replicas;
 mod zones;
 

@@ -32,6 +32,12 @@ fn the_counter_in_the_manual_is_the_example() {
     assert_eq!(code, &example[example.find("use quorate").expect("an import")..]);
 }
 
+#[test]
+fn the_wallet_has_at_most_30_lines() {
+    let lines = include_str!("../../examples/wallet.rs").lines().filter(|line| !line.is_empty()).count();
+    assert!(lines <= 30, "it has {lines} lines, but the README promises 30");
+}
+
 #[tokio::test]
 async fn mails_are_put_off_sent_once_and_given_up() {
     let run = Command::new(example("send_email").await).kill_on_drop(true).output();

@@ -21,6 +21,7 @@ mod partitions;
 mod patches;
 mod rows;
 mod scheduler;
+mod short_form;
 #[path = "../support/rust/mod.rs"]
 mod support;
 mod tasks;

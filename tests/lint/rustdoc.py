@@ -28,7 +28,9 @@ def has_no_warning(libraries: Libraries, package: str) -> bool:
     target = build["target"]
     # JSON is quicker to write than HTML. `--check` writes nothing, but misjudges a link to a function and its module.
     command = ["rustdoc", "-Zunstable-options", "--output-format=json", "--output=-", "--document-hidden-items"]
-    command += ["-Dwarnings", "--crate-type=lib"]
+    is_macro = "proc-macro" in target["kind"]
+    kind = ["--crate-type=proc-macro", "--extern=proc_macro"] if is_macro else ["--crate-type=lib"]
+    command += ["-Dwarnings", *kind]
     command += [target["src_path"], f"--crate-name={target['name']}", f"--edition={target['edition']}"]
     command += [f'--cfg=feature="{feature}"' for feature in build["features"]]
     command += extern_arguments(libraries.dependencies(package))
