@@ -160,7 +160,7 @@ async fn scope_of_an_app_allows_its_routes_alone_and_a_handler_knows_its_caller(
     };
     let sha256 = quorate_http::__private::token_hash(SCOPED.as_bytes());
     let stored = json!({"role": "write", "scopes": ["app:reviews"], "sha256": sha256});
-    assert_eq!(status_of("PUT", "/admin/v1/tokens/ada", ADMIN, stored).await, 201);
+    assert_eq!(status_of("PUT", "/admin/v1/tokens/ada", ADMIN, stored).await, 200);
 
     assert_eq!(post_text(&router, "/v1/reviews", SCOPED, "").await, (200, r#"ada write ["app:reviews"]"#.into()));
     assert_eq!(post_text(&router, "/v1/other", ADMIN, "").await, (200, "root admin []".into()));
