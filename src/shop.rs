@@ -19,11 +19,12 @@ pub use world::ShopWorld;
 use crate::{
     Effect,
     cluster::{App, AppBuilder, Builder, Cluster, StartError, Tap},
+    http::problem::Problem,
     outbound::Trust,
 };
 use gateway::PaymentGateway;
 use quorate_http::__private::{Scope, ScopedRoute};
-use quorate_shop::library::{Hooks, reaction};
+use quorate_shop::library::{Hook, reaction};
 use std::sync::Arc;
 
 /// The types of the fields of an [`OrderView`] and an [`OrderDraft`].
@@ -58,6 +59,7 @@ pub mod gateway {
 pub struct Shop {
     /// `None` if the configuration chooses the gateway.
     own_gateway: Option<RegisterWithGateway>,
+    hooks: Vec<Hook>,
     reactions: Vec<Arc<dyn Tap<Order>>>,
 }
 
@@ -74,6 +76,34 @@ impl Shop {
     /// Uses your own payment gateway in place of the configured one. Use the same gateway on every node.
     pub fn gateway(mut self, gateway: impl PaymentGateway) -> Self {
         self.own_gateway = Some(Box::new(|runtime, trust| quorate_shop::register(runtime, gateway, trust)));
+        self
+    }
+
+    /// Calls `hook` before each new order, from HTTP, gRPC or [`ShopRef::place`]. It returns the draft with its changes, such
+    /// as prices, or refuses it. Several calls add up. Register the same hooks on every node.
+    ///
+    /// The draft has all that the client sent, including its currency, its discounts and its way to pay. A repeated request
+    /// gets its first order, whatever the hook then returns.
+    ///
+    /// ```
+    /// use quorate::prelude::*;
+    ///
+    /// let shop = Shop::new().before_order(async |_cluster, mut order| {
+    ///     if order.currency != "EUR" || order.payment.is_some() || !order.adjustments.is_empty() {
+    ///         return Err(Problem::new(Code::ValidationFailed, "pay the list price in EUR, and by card"));
+    ///     }
+    ///     for item in &mut order.items {
+    ///         item.unit_price = Some(100);
+    ///         item.stocked = None;
+    ///     }
+    ///     Ok(order)
+    /// });
+    /// ```
+    pub fn before_order<Fut>(mut self, hook: impl Fn(Cluster, OrderDraft) -> Fut + Send + Sync + 'static) -> Self
+    where
+        Fut: Future<Output = Result<OrderDraft, Problem>> + Send + 'static,
+    {
+        self.hooks.push(Arc::new(move |handle, draft| Box::pin(hook(Cluster::from(handle), draft))));
         self
     }
 
@@ -105,12 +135,13 @@ impl Cluster {
     /// }
     /// ```
     pub fn shop(&self) -> ShopRef {
-        ShopRef::new(self.clone().into(), Hooks::default())
+        ShopRef::new(self.clone().into(), self.order_hooks().clone())
     }
 }
 
 impl App for Shop {
-    fn register(self, builder: Builder) -> Builder {
+    fn register(self, mut builder: Builder) -> Builder {
+        builder.order_hooks().0.extend(self.hooks);
         let reactions = self.reactions;
         let builder = builder.extend(move |node| reactions.iter().for_each(|tap| node.tap::<Order>(tap.clone())));
         builder.at_start(move |runtime, config| match self.own_gateway {

@@ -33,6 +33,8 @@ struct Parts {
     at_start: Vec<AtStart>,
     #[cfg(feature = "http")]
     routes: Vec<OwnApp>,
+    #[cfg(feature = "shop")]
+    order_hooks: quorate_shop::library::Hooks,
 }
 
 type Change = Arc<dyn Fn(&mut Config) + Send + Sync>;
@@ -310,6 +312,11 @@ impl Builder {
         self
     }
 
+    #[cfg(feature = "shop")]
+    pub(crate) fn order_hooks(&mut self) -> &mut quorate_shop::library::Hooks {
+        &mut self.parts.order_hooks
+    }
+
     /// Changes the runtime's builder. Only for Quorate's own apps and tests.
     #[doc(hidden)]
     pub fn map_runtime(self, change: impl FnOnce(AppBuilder) -> AppBuilder) -> Self {
@@ -350,6 +357,8 @@ impl Builder {
             // Before the first thing is counted.
             quorate_telemetry::metrics();
             let mounted = super::routes::Mounted::new(&runtime, config, routes);
+            #[cfg(feature = "shop")]
+            let mounted = mounted.with_order_hooks(parts.order_hooks);
             mounted.check().map_err(StartError::Config)?;
             *runtime.attachment() = Some(Box::new(mounted));
         }

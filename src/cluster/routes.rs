@@ -7,6 +7,8 @@ use quorate_http::{
     __private::{OwnApp, ScopedRoute},
     Api, App, Interface, RouteGroup,
 };
+#[cfg(feature = "shop")]
+use quorate_shop::library::Hooks;
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     sync::LazyLock,
@@ -20,6 +22,8 @@ pub(super) struct Mounted {
     own: Vec<OwnApp>,
     #[cfg(feature = "shop")]
     has_shop: bool,
+    #[cfg(feature = "shop")]
+    order_hooks: Hooks,
     #[cfg(feature = "work")]
     has_work: bool,
     /// Absent if nothing can be erased.
@@ -35,9 +39,16 @@ impl Mounted {
             own,
             #[cfg(feature = "shop")]
             has_shop: crate::shop::is_registered(runtime),
+            #[cfg(feature = "shop")]
+            order_hooks: Hooks::default(),
             #[cfg(feature = "work")]
             has_work: crate::work::is_registered(runtime),
         }
+    }
+
+    #[cfg(feature = "shop")]
+    pub fn with_order_hooks(self, order_hooks: Hooks) -> Self {
+        Self { order_hooks, ..self }
     }
 
     /// Refuses own routes that the router could not be built with.
@@ -71,7 +82,7 @@ impl Mounted {
     fn apps(&self) -> impl Iterator<Item = App> {
         let apps = [
             #[cfg(feature = "shop")]
-            self.has_shop.then(|| quorate_shop::app(&self.config.gateway)),
+            self.has_shop.then(|| quorate_shop::app_with(&self.config.gateway, &self.order_hooks)),
             #[cfg(feature = "work")]
             self.has_work.then(quorate_work::app),
             self.erasures.clone(),
@@ -134,6 +145,11 @@ impl Cluster {
     #[cfg(all(feature = "program", feature = "work"))]
     pub(crate) fn has_work_app(&self) -> bool {
         self.mounted().has_work
+    }
+
+    #[cfg(feature = "shop")]
+    pub(crate) fn order_hooks(&self) -> &Hooks {
+        &self.mounted().order_hooks
     }
 
     /// The program's own routes first, then those of the node, then the program's fallback.

@@ -114,6 +114,19 @@ impl World {
     }
 
     /// Registers an app, such as `Shop::new()`.
+    ///
+    /// ```
+    /// # use quorate_testing::{App, World};
+    /// struct Mail;
+    ///
+    /// impl App for Mail {
+    ///     fn add_to(self, world: World) -> World {
+    ///         world.task_handler("send-email", |_, to: String| Ok(to))
+    ///     }
+    /// }
+    ///
+    /// let world = World::new(7).app(Mail);
+    /// ```
     pub fn app(self, app: impl App) -> Self {
         app.add_to(self)
     }

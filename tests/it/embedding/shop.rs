@@ -1,5 +1,6 @@
 //! The shop as a library: orders, carts and stock from Rust.
 
+mod hooks;
 mod reactions;
 
 use super::PATIENCE;
@@ -185,7 +186,7 @@ async fn rust_and_http_share_keys_and_checks() {
     body["items"] = json!([{"sku": "mug", "quantity": 0}]);
     let draft = OrderDraft::new("ada", "EUR").item(ItemDraft::new("mug", 0)).invoice();
     let refused = shop.place("wrong", draft).await.expect_err("invalid");
-    assert_eq!(wrong_fields(&refused), ["items[0].quantity", "items[0].unit_price"]);
+    assert_eq!(wrong_fields(&refused), ["items[0].unit_price", "items[0].quantity"]);
     let (status, problem) = post(&cluster, "/v1/orders", "wrong", &body).await;
     assert_eq!((status, &problem["errors"]), (422, &json!(refused.problem().errors)));
 

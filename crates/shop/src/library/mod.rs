@@ -71,11 +71,25 @@ impl ShopRef {
     }
 
     /// The order with this id. The call does not check that it exists.
+    ///
+    /// ```
+    /// # use quorate_shop::library::*;
+    /// # async fn run(shop: ShopRef) -> Result<(), Error> {
+    /// shop.order("ord_6h303vaz912sekgbtnhkqjstc6").change("parcel-1", FulfillOrder::all()).await?;
+    /// # Ok(()) }
+    /// ```
     pub fn order(&self, id: impl Into<String>) -> OrderRef {
         OrderRef { cluster: self.cluster.clone(), id: id.into() }
     }
 
     /// The stock of this SKU. The call does not check that it exists.
+    ///
+    /// ```
+    /// # use quorate_shop::library::*;
+    /// # async fn run(shop: ShopRef) -> Result<(), Error> {
+    /// shop.stock("mug").set(100).await?;
+    /// # Ok(()) }
+    /// ```
     pub fn stock(&self, sku: impl Into<String>) -> StockRef {
         StockRef { cluster: self.cluster.clone(), sku: sku.into() }
     }
@@ -102,6 +116,13 @@ impl ShopRef {
     }
 
     /// The reservation with this id. The call does not check that it exists.
+    ///
+    /// ```
+    /// # use quorate_shop::library::*;
+    /// # async fn run(shop: ShopRef) -> Result<(), Error> {
+    /// shop.reservation("res_6h303vaz912sekgbtnhkqjstc6").release().await?;
+    /// # Ok(()) }
+    /// ```
     pub fn reservation(&self, id: impl Into<String>) -> ReservationRef {
         ReservationRef { cluster: self.cluster.clone(), id: id.into() }
     }

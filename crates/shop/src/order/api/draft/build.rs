@@ -61,24 +61,44 @@ impl OrderDraft {
     }
 
     /// Charges this payment method through the gateway.
+    ///
+    /// ```
+    /// # use quorate_shop::library::*;
+    /// let draft = OrderDraft::new("ada", "EUR").item(("mug", 2, 1999)).card("pm_card_ok");
+    /// ```
     #[must_use]
     pub fn card(self, payment_method: impl Into<String>) -> Self {
         Self { payment_method: payment_method.into(), ..self }
     }
 
     /// Lets the customer pay outside the gateway: by invoice, by transfer or on delivery.
+    ///
+    /// ```
+    /// # use quorate_shop::library::*;
+    /// let draft = OrderDraft::new("ada", "EUR").item(("mug", 2, 1999)).invoice();
+    /// ```
     #[must_use]
     pub fn invoice(self) -> Self {
         Self { payment: Some(PaymentKind::External), ..self }
     }
 
     /// Lets the order wait for stock.
+    ///
+    /// ```
+    /// # use quorate_shop::library::*;
+    /// let draft = OrderDraft::new("ada", "EUR").item(("mug", 2, 1999)).card("pm_card_ok").backorder();
+    /// ```
     #[must_use]
     pub fn backorder(self) -> Self {
         Self { backorder: true, ..self }
     }
 
     /// Takes over the units of this held reservation.
+    ///
+    /// ```
+    /// # use quorate_shop::library::*;
+    /// let draft = OrderDraft::new("ada", "EUR").item(("mug", 2, 1999)).invoice().reservation("res_6h303vaz912sekgbtnhkqjstc6");
+    /// ```
     #[must_use]
     pub fn reservation(self, id: impl Into<String>) -> Self {
         Self { reservation: Some(id.into()), ..self }

@@ -21,6 +21,8 @@ const ADJUSTMENT_BYTES: usize = 32;
 /// An order with at most so many lines and adjustments always fits into a log entry.
 const SMALL_LINES_MAX: usize = 100;
 const SMALL_ADJUSTMENTS_MAX: usize = 220;
+/// The text that the parser has for any other required field.
+const MISSING_PRICE: &str = "missing field `unit_price`";
 const NAME_CHARS_MAX: usize = 255;
 const LABEL_CHARS_MAX: usize = 100;
 
@@ -55,7 +57,7 @@ impl OrderDraft {
         if terms.is_external && !self.payment_method.is_empty() {
             checks.wrong("payment", "must not be given together with `payment_method` or `confirmation_token`");
         }
-        let (order, extras) = self.check(checks)?;
+        let (order, extras) = self.check(checks).map_err(missing_prices_first)?;
         if terms == Terms::default() {
             let order = Box::new(order);
             return Ok(if extras.is_empty() {
@@ -129,6 +131,12 @@ impl OrderDraft {
             included,
         }
     }
+}
+
+/// A problem lists missing fields before wrong ones.
+fn missing_prices_first(mut errors: Vec<FieldError>) -> Vec<FieldError> {
+    errors.sort_by_key(|error| error.detail != MISSING_PRICE);
+    errors
 }
 
 fn check_currency(checks: &mut Checks, code: &mut str) -> Option<Currency> {
@@ -214,7 +222,7 @@ fn check_items(checks: &mut Checks, items: Vec<ItemDraft>) -> (Vec<Item>, Vec<Op
         let unit_price = match item.unit_price {
             Some(price) => checks.range(ItemField(at, "unit_price"), price, 0, AMOUNT_MAX),
             None => {
-                checks.wrong(ItemField(at, "unit_price"), "missing field `unit_price`");
+                checks.wrong(ItemField(at, "unit_price"), MISSING_PRICE);
                 // The remaining checks must not take the order for a free one.
                 1
             }
