@@ -7,6 +7,7 @@ mod books;
 mod cards;
 mod catch_up;
 mod chaos;
+mod chaos_apps;
 mod chaos_combined;
 mod chaos_command;
 mod chaos_load;
