@@ -1,9 +1,8 @@
 //! Runs the programs in examples/ and checks their output.
 
 use crate::support::examples::example;
-use axum::http::Method;
 use quorate_client::node::Client;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::{path::Path, process::Stdio, time::Duration};
 use tokio::{
     io::{AsyncBufReadExt, BufReader},
@@ -52,24 +51,33 @@ async fn mails_are_put_off_sent_once_and_given_up() {
 }
 
 #[tokio::test]
-async fn an_app_serves_its_own_entity_beside_the_shop_and_keeps_it() {
-    let data_dir = tempfile::tempdir().expect("a directory");
-    let binary = example("embed_axum").await;
+async fn marketplace_sets_prices_and_books_sales_and_refunds() {
+    let app = App::start(&example("marketplace").await).await;
+    let offer = json!({"name": "Blue mug", "price": 2000});
+    assert_eq!(app.post("/v1/products/ada.mug/offer", "offer", &offer).await.0, 200);
+    let stocked = app.client.put("/v1/inventory/ada.mug", &json!({"on_hand": 5}), &[]).await.expect("an answer");
+    assert_eq!(stocked.status, 200);
 
-    let app = App::start(&binary, data_dir.path()).await;
-    for (guests, name) in [(1, "Ada"), (2, "Grace")] {
-        assert_eq!(app.sign(name).await, (200, json!(guests)));
-    }
-    assert_eq!(app.sign("").await.0, 422, "the entity's rejection reaches the client");
-    assert_eq!(app.get("/readyz").await, (200, json!({"status": "ok"})));
-    let stocked = app.client.put("/v1/inventory/mug", &json!({"on_hand": 3}), &[]).await.expect("an answer");
-    assert_eq!((stocked.status, &stocked.json()["available"]), (200, &json!(3)));
-    app.stop().await;
+    let body = json!({"customer_id": "bob", "currency": "EUR", "payment_method": "pm_card_ok",
+        "items": [{"sku": "ada.mug", "quantity": 2, "unit_price": 1}]});
+    let (_, order) = app.post("/v1/orders", "order", &body).await;
+    assert_eq!((&order["status"], &order["total"]["amount"]), (&json!("confirmed"), &json!(4490)), "{order}");
+    app.wait_for_balance(4041).await;
 
-    let again = App::start(&binary, data_dir.path()).await;
-    assert_eq!(again.get("/guests/hall").await, (200, json!(["Ada", "Grace"])));
-    assert_eq!(again.get("/v1/inventory/mug").await.1["available"], 3);
-    again.stop().await;
+    let mut discounted = body.clone();
+    discounted["adjustments"] = json!([{"type": "discount", "amount": 4000}]);
+    assert_eq!(app.post("/v1/orders", "discounted", &discounted).await.0, 422);
+    assert_eq!(app.post("/v1/products/ada.mug/withdraw", "withdraw", &json!({})).await.0, 200);
+    assert_eq!(app.post("/v1/orders", "late", &body).await.1["detail"], "ada.mug is not for sale");
+    assert_eq!(app.post("/v1/orders", "order", &body).await, (201, order.clone()));
+
+    let id = order["id"].as_str().expect("an id");
+    assert_eq!(app.post(&format!("/v1/sellers/eve/shipments/{id}"), "ship", &json!({})).await.0, 404);
+    let (_, shipped) = app.post(&format!("/v1/sellers/ada/shipments/{id}"), "ship", &json!({})).await;
+    assert_eq!(shipped["status"], "fulfilled");
+    let back = json!({"items": [{"sku": "ada.mug", "quantity": 1}]});
+    assert_eq!(app.post(&format!("/v1/orders/{id}/returns"), "return", &back).await.0, 200);
+    app.wait_for_balance(2241).await;
 }
 
 #[tokio::test]
@@ -81,42 +89,36 @@ async fn ractor_actors_and_entities_call_each_other() {
     assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
 }
 
-/// A running `embed_axum`, killed when it is dropped.
+/// A running program with one node in memory. It is killed when it is dropped.
 struct App {
-    process: Child,
+    _process: Child,
     client: Client,
 }
 
 impl App {
-    async fn start(binary: &Path, data_dir: &Path) -> Self {
+    async fn start(binary: &Path) -> Self {
         let mut command = Command::new(binary);
-        command.arg(data_dir).arg("127.0.0.1:0").stdout(Stdio::piped()).kill_on_drop(true);
+        command.args(["dev", "--test", "--http", "127.0.0.1:0"]).stdout(Stdio::piped()).kill_on_drop(true);
         let mut process = command.spawn().expect("it starts");
-        let mut lines = BufReader::new(process.stdout.take().expect("piped")).lines();
+        let mut lines = BufReader::new(process.stdout.as_mut().expect("piped")).lines();
         let line = timeout(PATIENCE, lines.next_line()).await.expect("it gets ready").expect("text");
         let line = line.expect("a line before it ends");
-        let url = line.split_whitespace().next().unwrap_or_default();
-        Self { process, client: Client::new(url).expect("it prints its address first") }
+        let url = line.split_whitespace().last().unwrap_or_default();
+        Self { _process: process, client: Client::new(url).expect("the line ends with its address") }
     }
 
-    async fn sign(&self, name: &'static str) -> (u16, serde_json::Value) {
-        let sent = self.client.send(Method::POST, "/guests/hall", &[], Some(name.into())).await.expect("an answer");
-        (sent.status, sent.json())
-    }
-
-    async fn get(&self, path: &str) -> (u16, serde_json::Value) {
-        let answer = self.client.get(path).await.expect("an answer");
+    async fn post(&self, path: &str, key: &str, body: &Value) -> (u16, Value) {
+        let headers = [("idempotency-key", key), ("prefer", "wait=30")];
+        let answer = self.client.post(path, body, &headers).await.expect("an answer");
         (answer.status, answer.json())
     }
 
-    /// Stops the app as Ctrl-C does.
-    async fn stop(mut self) {
-        // An open connection would delay the shutdown.
-        drop(self.client);
-        let pid = self.process.id().expect("it runs");
-        let interrupt = format!("kill -INT {pid}");
-        assert!(Command::new("sh").args(["-c", &interrupt]).status().await.expect("sh runs").success());
-        let status = timeout(PATIENCE, self.process.wait()).await.expect("it stops").expect("a status");
-        assert!(status.success(), "{status}");
+    async fn wait_for_balance(&self, cents: i64) {
+        let booked = async {
+            while self.client.get("/v1/sellers/ada").await.expect("an answer").json()["balance"] != cents {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        timeout(PATIENCE, booked).await.unwrap_or_else(|_| panic!("the seller's balance does not become {cents}"));
     }
 }
