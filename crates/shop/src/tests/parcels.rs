@@ -258,7 +258,7 @@ fn a_sku_on_lines_of_different_prices_is_refunded_line_by_line() {
     let mut world = World::new();
     world.put_stock("apple", 10).expect("put");
     let mut order = order_of(&[("apple", 2), ("apple", 2)]);
-    order.items[0].unit_price = 300;
+    order.items[0].unit_price = Some(300);
     let place = order.validate().expect("valid");
     world.ask::<Order>("ord_1", &place).expect("placed");
     world.settle(Mood::Approve);
@@ -277,7 +277,7 @@ fn what_cost_nothing_comes_back_without_a_refund() {
     let mut world = World::new();
     world.put_stock("apple", 10).expect("put");
     let mut order = order_of(&[("apple", 1)]);
-    order.items[0].unit_price = 0;
+    order.items[0].unit_price = Some(0);
     let place = order.validate().expect("valid");
     world.ask::<Order>("ord_1", &place).expect("placed");
     world.settle(Mood::Approve);
@@ -428,7 +428,7 @@ fn the_largest_order_takes_its_fulfillments_and_returns_of_which_the_last_comple
     }
     let snails = |count| "🐌".repeat(count);
     let mut largest = order_of(&lines);
-    largest.items.iter_mut().for_each(|item| item.unit_price = 99_999_999);
+    largest.items.iter_mut().for_each(|item| item.unit_price = Some(99_999_999));
     (largest.customer_id, largest.payment_method) = (snails(128), snails(128));
     largest.metadata = (0..8).map(|key| (key.to_string(), snails(500))).collect();
     let left = METADATA_BYTES_MAX - 8 * 2001;
