@@ -7,7 +7,7 @@ use crate::{
 };
 use proc_macro2::{Span, TokenStream};
 use quote::{ToTokens, format_ident, quote};
-use syn::{FnArg, Ident, ImplItem, ImplItemFn, Item, ItemImpl, ReceiverKind, Signature, Type, parse_quote};
+use syn::{FnArg, Ident, ImplItem, ImplItemFn, Item, ItemImpl, ReceiverKind, Signature, Type, parse_quote_spanned};
 
 /// The items of `Entity` that the attribute writes.
 const GENERATED: [&str; 7] = ["TYPE", "State", "Command", "Event", "Reply", "Rejection", "decide"];
@@ -124,7 +124,9 @@ fn evolved_types(block: &ItemImpl) -> Result<(Type, Type), Mistake> {
 fn reference(input: &FnArg) -> Option<(bool, Type)> {
     match input {
         FnArg::Receiver(receiver) => match &receiver.kind {
-            ReceiverKind::Reference(_, _, mutability) => Some((mutability.is_some(), parse_quote!(Self))),
+            ReceiverKind::Reference(_, _, mutability) => {
+                Some((mutability.is_some(), parse_quote_spanned!(receiver.self_token.span=> Self)))
+            }
             _ => None,
         },
         FnArg::Typed(typed) => match &*typed.ty {

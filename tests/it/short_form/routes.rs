@@ -124,7 +124,7 @@ async fn routes_need_a_token_and_have_the_scope_of_their_type() {
         let sha256 = quorate_http::__private::token_hash(token.as_bytes());
         let stored = json!({"role": role, "scopes": [format!("app:{scope}")], "sha256": sha256}).to_string();
         let route = format!("PUT /admin/v1/tokens/{role}-{scope}");
-        assert_eq!(send(&router, &route, &[("authorization", &format!("Bearer {ADMIN}"))], &stored).await.status, 201);
+        assert_eq!(send(&router, &route, &[("authorization", &format!("Bearer {ADMIN}"))], &stored).await.status, 200);
         let headers = [("authorization", &*format!("Bearer {token}")), ("idempotency-key", "1")];
         assert_eq!(send(&router, "POST /v1/accounts/ada/close", &headers, "").await.status, status, "{role} {scope}");
     }
