@@ -54,11 +54,25 @@ impl<E: Entity> EntityRef<E> {
     }
 
     /// Sends a command and waits until its events are durable on a quorum.
+    ///
+    /// ```
+    #[doc = include_str!("entity_ref/example.txt")]
+    /// let sum = counter.ask(2_u64).await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn ask(&self, command: impl Into<E::Command>) -> Result<E::Reply, AskError<E::Rejection>> {
         Ok(self.ask_with(command, AskOptions::default()).await?.reply)
     }
 
     /// Like [`EntityRef::ask`], with an idempotency key, a condition or a timeout.
+    ///
+    /// ```
+    #[doc = include_str!("entity_ref/example.txt")]
+    /// let options = AskOptions { timeout: Some(Duration::from_secs(1)), ..AskOptions::default() };
+    /// let answer = counter.ask_with(2_u64, options).await?;
+    /// println!("{} at version {}", answer.reply, answer.version);
+    /// # Ok(()) }
+    /// ```
     pub async fn ask_with(
         &self,
         command: impl Into<E::Command>,
@@ -101,6 +115,13 @@ impl<E: Entity> EntityRef<E> {
     }
 
     /// The entity's state; the default state at version 0 if it has no events.
+    ///
+    /// ```
+    #[doc = include_str!("entity_ref/example.txt")]
+    /// let now = counter.state(Consistency::Linearizable).await?;
+    /// println!("{} at version {}", now.state, now.version);
+    /// # Ok(()) }
+    /// ```
     pub async fn state(&self, consistency: Consistency) -> Result<Snapshot<E::State>, Unavailable> {
         let (router, _) = self.cluster.way().await?;
         self.call(&router).state(consistency).await
@@ -108,6 +129,14 @@ impl<E: Entity> EntityRef<E> {
 
     /// Events after number `after`, oldest first, at most `limit` (and at most 1,000). A shorter result is the end of the
     /// history. Large events take several requests to the owner.
+    ///
+    /// ```
+    #[doc = include_str!("entity_ref/example.txt")]
+    /// for recorded in counter.history(0, 100, Consistency::Linearizable).await? {
+    ///     println!("event {}: {}", recorded.sequence, recorded.event);
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn history(
         &self,
         after: u64,
@@ -155,6 +184,14 @@ impl<E: Entity> EntityRef<E> {
     ///
     /// It also returns when the entity is deleted during the wait. The version is then 0, or that of a new entity.
     /// An earlier deletion looks like an entity that has not reached `after` yet: [`EntityRef::events`] notices it.
+    ///
+    /// ```
+    #[doc = include_str!("entity_ref/example.txt")]
+    /// let seen = counter.state(Consistency::Linearizable).await?;
+    /// let next = counter.changed(seen.version, Duration::from_secs(30)).await?;
+    /// let has_changed = next.version != seen.version;
+    /// # Ok(()) }
+    /// ```
     pub async fn changed(&self, after: u64, timeout: Duration) -> Result<Snapshot<E::State>, Unavailable> {
         let (router, reply) = self.wait(after, timeout, |timeout_ms| Query::Changed { after, timeout_ms }).await?;
         match reply {

@@ -44,6 +44,16 @@ impl<E: Entity> EntityRef<E> {
     ///
     /// If the entity is deleted and created again between two reads, that can look like forgotten events. The stream
     /// then goes on with the events of the new entity.
+    ///
+    /// ```
+    #[doc = include_str!("example.txt")]
+    /// use futures::TryStreamExt;
+    /// let mut events = counter.events(0);
+    /// while let Some(recorded) = events.try_next().await? {
+    ///     println!("{}", recorded.event);
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub fn events(&self, after: u64) -> BoxStream<'static, Result<Recorded<E::Event>, EventsError>> {
         let reader = Reader { entity: self.clone(), after, at_ms: None, has_caught_up: false, unread: VecDeque::new() };
         Box::pin(stream::try_unfold(reader, |mut reader| async { Ok(Some((reader.next().await?, reader))) }))

@@ -20,6 +20,13 @@ impl<E: Entity> EntityRef<E> {
     /// The entity keeps its first answer for `shard.idempotency_retention`, and gives it to every repetition. Commands
     /// are compared by value, as serde shows them. So a command must not contain the present time or a random value.
     ///
+    /// ```
+    #[doc = include_str!("example.txt")]
+    /// let sum = counter.ask_once("request-17", 2_u64).await?;
+    /// assert_eq!(counter.ask_once("request-17", 2_u64).await?, sum);
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// [`AskError::IdempotencyKeyReused`] if this entity has seen `key` with another command.
     /// [`Unavailable::OutcomeUnknown`] if no attempt has had an answer: call it again later, with the same key.
