@@ -2,11 +2,13 @@
 
 use axum::{
     Router,
-    extract::Request,
-    http::{Extensions, StatusCode, header},
-    middleware::{Next, from_fn},
+    body::Body,
+    extract::{Request, State},
+    handler::Handler,
+    http::{Extensions, Method, StatusCode, header},
+    middleware::{Next, from_fn, from_fn_with_state},
     response::Response,
-    routing::any_service,
+    routing::{MethodRouter, any_service},
 };
 
 /// The extensions of a request before a router has added its path and its parameters.
@@ -23,7 +25,7 @@ pub(super) fn overlay(own: Router, node: Router) -> Router {
     if !own.has_routes() {
         return rest;
     }
-    let other_methods = any_service(rest.clone()).layer(from_fn(pass_on));
+    let other_methods = any_service(rest.clone()).layer(from_fn_with_state(any_service(own.clone()), pass_on));
     let front = own.method_not_allowed_fallback(other_methods).fallback_service(rest);
     Router::new().fallback_service(front).layer(from_fn(remember))
 }
@@ -39,11 +41,20 @@ async fn remember(mut request: Request, next: Next) -> Response {
     response
 }
 
-async fn pass_on(mut request: Request, next: Next) -> Response {
-    if let Some(Unrouted(extensions)) = request.extensions_mut().remove() {
-        *request.extensions_mut() = extensions;
+async fn pass_on(State(own): State<MethodRouter>, request: Request, next: Next) -> Response {
+    let (mut head, body) = request.into_parts();
+    if let Some(Unrouted(extensions)) = head.extensions.remove() {
+        head.extensions = extensions;
     }
-    let mut response = next.run(request).await;
+    // A layer of the program answers the preflights of browsers, without a route for them.
+    let preflight = match head.method {
+        Method::OPTIONS => Some(Handler::call(own, Request::from_parts(head.clone(), Body::empty()), ()).await),
+        _ => None,
+    };
+    let mut response = match preflight.filter(|answer| answer.status() != StatusCode::METHOD_NOT_ALLOWED) {
+        Some(answer) => answer,
+        None => next.run(Request::from_parts(head, body)).await,
+    };
     response.extensions_mut().insert(PassedOn);
     response
 }
@@ -55,8 +66,10 @@ mod tests {
         Router,
         body::Body,
         extract::Path,
-        http::{Request, StatusCode},
-        routing::{get, post},
+        http::{Method, Request, StatusCode},
+        middleware::{Next, from_fn},
+        response::IntoResponse,
+        routing::{any, get, post},
     };
     use tower::ServiceExt;
 
@@ -67,7 +80,12 @@ mod tests {
             .route("/metrics", get(async || StatusCode::ACCEPTED))
             .route("/problems/{name}", post(async || StatusCode::CREATED))
             .route("/status/{code}", get(async |Path(code): Path<u16>| StatusCode::from_u16(code).expect("valid")))
-            .fallback(async || StatusCode::IM_A_TEAPOT);
+            .route("/livez", any(async || StatusCode::FORBIDDEN))
+            .fallback(async || StatusCode::IM_A_TEAPOT)
+            .layer(from_fn(async |request: Request<Body>, next: Next| match *request.method() {
+                Method::OPTIONS => StatusCode::NO_CONTENT.into_response(),
+                _ => next.run(request).await,
+            }));
         let router = cluster.router_around(own);
         let expected = [
             ("GET", "/metrics", 202),
@@ -77,6 +95,8 @@ mod tests {
             ("POST", "/problems/conflict", 201),
             ("GET", "/problems/conflict", 200),
             ("PUT", "/problems/conflict", 405),
+            ("OPTIONS", "/problems/conflict", 204),
+            ("GET", "/livez", 403),
             ("GET", "/", 418),
         ];
         for (method, path, status) in expected {

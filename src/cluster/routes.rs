@@ -62,7 +62,8 @@ impl Mounted {
             return Ok(());
         }
         // axum has no other way to compare the routes of two routers.
-        let merge = || self.own.iter().map(|own| own.app.clone()).chain(self.apps()).reduce(App::and);
+        let as_mounted = |app: App| App { routes: app.routes.method_not_allowed_fallback(async || ()), ..app };
+        let merge = || self.own.iter().map(|own| own.app.clone()).chain(self.apps().map(as_mounted)).reduce(App::and);
         catch_unwind(AssertUnwindSafe(merge)).map(drop).map_err(|panic| {
             let why = panic.downcast_ref::<String>().map_or("two routes overlap", String::as_str);
             format!("`Builder::routes`: {why}. To replace a route of the node, pass yours to `Cluster::serve` or `Program::routes`")

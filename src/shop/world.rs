@@ -1,7 +1,7 @@
 //! The shop in a [`World`].
 
 use super::{Error, Order, OrderDraft, OrderRequest, OrderView, Payment, Reservation, Shop, Stock, StockView};
-use crate::testing::{App, World};
+use crate::testing::{World, WorldApp};
 use quorate_shop::{
     gateway::{instant_sandbox, messages::HANDLER},
     library::offline,
@@ -42,7 +42,7 @@ pub trait ShopWorld {
 }
 
 /// The gateway is always the sandbox, and no webhook is sent.
-impl App for Shop {
+impl WorldApp for Shop {
     fn add_to(self, world: World) -> World {
         let world = world.entity::<Order>().entity::<Payment>().entity::<Stock>().entity::<Reservation>();
         self.reactions.into_iter().fold(world.task_handler(HANDLER, instant_sandbox), World::tap::<Order>)

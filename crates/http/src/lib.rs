@@ -158,7 +158,11 @@ impl Interface {
     }
 
     /// All routes of a node, and a 404 problem for all other paths.
-    pub fn router(self) -> Router {
+    pub fn router(mut self) -> Router {
+        for OwnApp { app, .. } in &mut self.own {
+            app.routes = std::mem::take(&mut app.routes).reset_fallback();
+            app.admin_routes = std::mem::take(&mut app.admin_routes).reset_fallback();
+        }
         let home = console::redirect().into_router();
         let routes = self.merged(&RouteGroup::ALL).merge(home).fallback(fallback::route_not_found);
         self.finish(routes, &RouteGroup::ALL)

@@ -30,4 +30,4 @@ pub use explore::explore;
 pub use fixture::assert_events_readable;
 pub use message::{DeadLetter, Message};
 pub use stored::assert_stored_readable;
-pub use world::{App, TaskFaults, World};
+pub use world::{TaskFaults, World, WorldApp};

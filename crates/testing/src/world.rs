@@ -29,7 +29,7 @@ use std::{
 };
 
 /// Entity types, taps and task handlers that [`World::app`] registers together, such as the shop.
-pub trait App {
+pub trait WorldApp {
     /// Registers the parts of this app.
     fn add_to(self, world: World) -> World;
 }
@@ -116,10 +116,10 @@ impl World {
     /// Registers an app, such as `Shop::new()`.
     ///
     /// ```
-    /// # use quorate_testing::{App, World};
+    /// # use quorate_testing::{WorldApp, World};
     /// struct Mail;
     ///
-    /// impl App for Mail {
+    /// impl WorldApp for Mail {
     ///     fn add_to(self, world: World) -> World {
     ///         world.task_handler("send-email", |_, to: String| Ok(to))
     ///     }
@@ -127,7 +127,7 @@ impl World {
     ///
     /// let world = World::new(7).app(Mail);
     /// ```
-    pub fn app(self, app: impl App) -> Self {
+    pub fn app(self, app: impl WorldApp) -> Self {
         app.add_to(self)
     }
 

@@ -185,6 +185,14 @@ async fn app_can_add_a_method_to_a_path_of_the_node_and_cannot_replace_one() {
     let error = Cluster::in_memory(1).scoped_routes("a b", Default::default()).start().await.map(drop);
     assert!(error.expect_err("no token can have that scope").to_string().contains("\"a b\""));
 
+    let error = with(axum::routing::any(async || "mine")).start().await.map(drop).expect_err("it has all methods");
+    assert!(error.to_string().contains("Cluster::serve"), "{error}");
+
+    let with_fallback = app_of(Router::new().route("/v1/mine", post(async || "mine")).fallback(async || "other"));
+    let cluster = start(Cluster::in_memory(1).routes(with_fallback)).await;
+    assert_eq!(send(&cluster.node_router(&Default::default()), "GET", "/v1/other", None).await.0, 404);
+    cluster.shutdown().await;
+
     let cluster = with(axum::routing::put(async || StatusCode::ACCEPTED)).start().await.expect("it starts");
     let router = cluster.http_router();
     for (method, status) in [("PUT", 202), ("GET", 200), ("DELETE", 405)] {

@@ -8,7 +8,7 @@ use axum::{
 };
 
 /// The beginnings of the texts with which axum's extractors refuse a request. Nothing else tells them from a handler's.
-const REJECTIONS: [&str; 8] = [
+const REJECTIONS: [&str; 9] = [
     NOT_JSON,
     "Failed to deserialize the JSON body",
     "Failed to deserialize form",
@@ -17,6 +17,7 @@ const REJECTIONS: [&str; 8] = [
     "Expected request with `Content-Type",
     "Form requests must have `Content-Type",
     "Invalid URL: ",
+    "Missing request extension",
 ];
 const NOT_JSON: &str = "Failed to parse the request body as JSON";
 /// A longer text is not looked at.
@@ -41,6 +42,10 @@ pub async fn keep_errors(response: Response) -> Response {
     }
     let text = to_bytes(body, REJECTION_BYTES_MAX).await.unwrap_or_default();
     let code = match REJECTIONS.into_iter().find(|start| text.starts_with(start.as_bytes())) {
+        Some(_) if status == StatusCode::INTERNAL_SERVER_ERROR => {
+            tracing::error!(reason = %String::from_utf8_lossy(&text), "an extractor of a route has failed");
+            return status.into_response();
+        }
         Some(NOT_JSON) => Code::MalformedJson,
         Some(_) if status == StatusCode::UNPROCESSABLE_ENTITY => Code::ValidationFailed,
         Some(_) => Code::of_status(status),
