@@ -1,5 +1,6 @@
 //! The shop: orders, payments and stock as an app on the runtime. docs/rust/shop.md is the guide.
 
+mod undeliverable;
 mod world;
 
 pub use quorate_shop::{
@@ -142,8 +143,7 @@ impl Cluster {
 impl App for Shop {
     fn register(self, mut builder: Builder) -> Builder {
         builder.order_hooks().0.extend(self.hooks);
-        let reactions = self.reactions;
-        let builder = builder.extend(move |node| reactions.iter().for_each(|tap| node.tap::<Order>(tap.clone())));
+        let builder = undeliverable::register(builder, self.reactions);
         builder.at_start(move |runtime, config| match self.own_gateway {
             Some(register) => {
                 let trust = Trust::of(&config.outbound);

@@ -32,6 +32,7 @@ impl Block {
         let (mut inherent, type_name) = plain_impl(item)?;
         let (state, event) = evolved_types(&inherent)?;
         let items = std::mem::take(&mut inherent.items);
+        check_lists(&items)?;
         let mut block = Self {
             inherent,
             type_name,
@@ -140,13 +141,25 @@ fn is_draft(input: &FnArg) -> bool {
     matches!(input, FnArg::Typed(typed) if is_named(referent(&typed.ty), "Draft"))
 }
 
+fn name_of(item: &ImplItem) -> Option<&Ident> {
+    match item {
+        ImplItem::Const(constant) => Some(&constant.ident),
+        ImplItem::Fn(function) => Some(&function.sig.ident),
+        ImplItem::Type(alias) => Some(&alias.ident),
+        _ => None,
+    }
+}
+
+fn check_lists(items: &[ImplItem]) -> Result<(), Mistake> {
+    let find = |wanted: &str| items.iter().filter_map(name_of).find(|name| *name == wanted);
+    match (find("rows"), find("LISTS_VERSION")) {
+        (Some(rows), None) => Err(Mistake::new(rows, "`rows` has no effect without `const LISTS_VERSION: u16 = 1;`")),
+        _ => Ok(()),
+    }
+}
+
 fn check_not_generated(item: &ImplItem) -> Result<(), Mistake> {
-    let name = match item {
-        ImplItem::Const(constant) => &constant.ident,
-        ImplItem::Fn(function) => &function.sig.ident,
-        ImplItem::Type(alias) => &alias.ident,
-        _ => return Ok(()),
-    };
+    let Some(name) = name_of(item) else { return Ok(()) };
     if GENERATED.iter().any(|generated| name == generated) {
         return Err(Mistake::new(name, format!("`#[quorate::entity]` writes `{name}` itself; remove this item")));
     }

@@ -21,7 +21,7 @@ pub fn with_routes(http: &Http, block: &Block) -> Result<TokenStream, Mistake> {
     for name in &http.post {
         let command = block.commands.iter().find(|command| command.name == *name);
         let unknown =
-            || Mistake::new(name, format!("this block has no command `{name}`, which takes `&mut Draft<Self>`"));
+            || Mistake::new(name, format!("this block has no command `{name}`; a command takes `&mut Draft<Self>`"));
         let command = command.ok_or_else(unknown)?;
         if block.reads.iter().any(|read| read.name.unraw() == command.stored_name) {
             return Err(Mistake::new(name, format!("a read has the name `{}`, too", command.stored_name)));

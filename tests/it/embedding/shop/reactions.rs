@@ -72,6 +72,20 @@ async fn reactions_and_webhooks_come_once_although_the_shop_is_registered_twice(
     cluster.shutdown().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn tell_to_an_invalid_id_becomes_a_dead_letter_and_its_order_goes_on() {
+    let (cluster, shop) = start(Cluster::in_memory(1).entity::<Ledger>().app(Shop::new().on_order(count_orders))).await;
+    let mut draft = mugs(1).card("pm_card_ok");
+    draft.customer_id = "Ada Lovelace".into();
+    let (_, order) = settled(&shop, "o", draft).await;
+    tokio::time::timeout(PATIENCE, cluster.advance(Duration::ZERO)).await.expect("all effects are carried out");
+    assert_eq!(shop.order(&order.id).read().await.expect("the order").status, OrderStatus::Confirmed);
+    let letters = cluster.dead_letters(None, 10).await.expect("the dead letters").data;
+    let [letter] = &letters[..] else { panic!("{letters:?}") };
+    assert!(*letter.entity.id == order.id && letter.error.contains("`ledger` with an invalid id"), "{letter:?}");
+    cluster.shutdown().await;
+}
+
 #[test]
 fn world_settles_orders_of_each_card_with_their_reactions() {
     explore(0..20, |seed| {
