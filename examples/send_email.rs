@@ -1,4 +1,4 @@
-//! E-mails as tasks: `cargo run --example send_email`.
+//! E-mails as jobs: `cargo run --example send_email`.
 //!
 //! A guest who signs up gets a welcome mail. A small built-in mail server defers the first attempts. A mail to an
 //! unknown mailbox becomes a dead letter.

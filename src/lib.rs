@@ -35,8 +35,8 @@
 //! }
 //! ```
 //!
-//! A cluster of equal nodes runs *entities*: supervised, event-sourced actors. Each entity runs on exactly one node
-//! at a time. Its events are replicated to a quorum of peers and stored on local disks.
+//! A cluster of equal nodes runs *entities*. An entity is a supervised virtual actor with a mailbox, which runs on
+//! ractor workers, on one node at a time. Its events are replicated to a quorum of peers and stored on local disks.
 //!
 //! An entity is two pure functions: `decide` turns a command into events, and `evolve` applies an event to the state.
 //! The attribute [`macro@entity`] writes `decide` from one function for each command. docs/rust/library.md is the guide,

@@ -34,7 +34,7 @@ impl Hosted for Floor {
 
 impl Actor for Floor {
     type Msg = Message;
-    /// The task that reads the connection. It ends with the actor.
+    /// The Tokio task that reads the connection. It ends with the actor.
     type State = JoinSet<()>;
     /// The address of the feed.
     type Arguments = String;

@@ -2,7 +2,7 @@
 
 use super::Builder;
 
-/// Entities, task handlers and routes that [`Builder::app`] registers together. Make your own with [`app`].
+/// Entities, job handlers and routes that [`Builder::app`] registers together. Make your own with [`app`].
 pub trait App {
     /// Registers the parts of this app.
     fn register(self, builder: Builder) -> Builder;

@@ -1,4 +1,4 @@
-//! [`Builder`]: collects apps, entity types and task handlers, and starts a node with them.
+//! [`Builder`]: collects apps, entity types and job handlers, and starts a node with them.
 
 use super::{
     App, AppBuilder, Clock, Cluster, Extension, StartError, TaskContext, TaskError, TaskQueue,
@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-/// Collects apps, entity types and task handlers before a node starts. Register the same ones on every node.
+/// Collects apps, entity types and job handlers before a node starts. Register the same ones on every node.
 #[must_use = "a builder does nothing until it is started"]
 pub struct Builder {
     runtime: AppBuilder,
@@ -60,6 +60,14 @@ impl Builder {
 
     /// Adds routes to the node's own, with their description and console pages. They require `http.tokens` like all
     /// routes of the node. Handlers can take `State<Cluster>` and [`Caller`](crate::http::Caller).
+    ///
+    /// They cannot replace a route of the node: the start fails, or for a route outside of the included apps, axum
+    /// panics. If the node has another schema with the name of one of yours, yours gets the prefix `App`.
+    ///
+    /// The statuses and bodies of your handlers arrive unchanged. If one of axum's extractors refuses a request, the
+    /// client gets a problem with axum's reason. So it does for an empty 405, and for a plain text that begins like
+    /// such a reason. On a node without tokens, a handler with `Caller` responds with 401, and `Option<Caller>` is
+    /// `None`.
     ///
     /// ```
     /// use axum::{Router, routing::get};
@@ -124,7 +132,7 @@ impl Builder {
         self.map_runtime(|runtime| runtime.entity_backoff::<E>(min, max))
     }
 
-    /// Registers the handler of the tasks called `name`. It runs at least once for each task. Its input is any type
+    /// Registers the handler of the jobs called `name`. It runs at least once for each job. Its input is any type
     /// that can be decoded, its output any type that can be encoded; `Vec<u8>` is passed unchanged. The handler's
     /// queue sets the concurrency, rate and retries: see [`Builder::task_queue`].
     ///
@@ -188,7 +196,7 @@ impl Builder {
 
     /// Runs a future in the background on each node, from its start. It is dropped when the node stops, but first gets up
     /// to 3 s if it has waited for [`Cluster::draining`](super::Handle::draining). After a panic, `run` is
-    /// called again.
+    /// called again, with a pause that doubles from 100 ms to 10 s.
     ///
     /// ```
     /// # use quorate::prelude::*;
@@ -208,7 +216,7 @@ impl Builder {
         })
     }
 
-    /// Adds parts that need a handle of the node, before each node starts: taps, task handlers that ask entities,
+    /// Adds parts that need a handle of the node, before each node starts: taps, job handlers that ask entities,
     /// background work. Do the same on every node.
     pub fn extend(self, extension: impl Fn(&mut Extension<'_>) + Send + 'static) -> Self {
         self.map_runtime(|runtime| runtime.extend(extension))
@@ -251,7 +259,8 @@ impl Builder {
     }
 
     /// Lets the node start although it misreads stored entities of this type, and only logs that. Use it if those
-    /// entities are no longer needed.
+    /// entities are no longer needed. The environment variable `QUORATE_ACCEPT_MISREAD` does the same for types that
+    /// are separated by commas.
     pub fn accept_misread(self, entity_type: &str) -> Self {
         self.map_runtime(|runtime| runtime.accept_misread(entity_type))
     }

@@ -1,4 +1,7 @@
 //! [`Cluster`]: the handle that a program holds.
+//!
+//! It wraps the runtime's handle, because every app would have to import an extension trait. Its own state is inside
+//! the node, so `From` converts between the two without losing anything.
 
 use super::{Builder, Handle, Network};
 use crate::config::Config;
@@ -13,7 +16,8 @@ use std::{ops::Deref, path::PathBuf};
 ///
 /// The nodes stop in the background when the handle from [`Builder::start`], its clones and their
 /// [`EntityRef`](super::EntityRef)s are all dropped. The handles that services and job handlers get do not keep a node
-/// running.
+/// running. A node also stops if the future of its start, or its Tokio runtime, is dropped. In all these cases, it
+/// releases its directory and its ports a moment later.
 ///
 /// ```
 #[doc = include_str!("../doc_counter.txt")]
@@ -55,7 +59,7 @@ impl Cluster {
         Builder::new(Handle::single_node(data_dir), Config::default(), false)
     }
 
-    /// `nodes` nodes in this process, with in-memory storage and links, and four shards. For tests and trials.
+    /// Up to 1,024 nodes in this process, with in-memory storage and links, and four shards. For tests and trials.
     ///
     /// ```
     /// # use quorate::prelude::*;

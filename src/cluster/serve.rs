@@ -50,7 +50,8 @@ pub enum ServeError {
 
 impl Cluster {
     /// Serves `routes` and all routes of the node at `node.http`, with the limits and the certificate of `[http]`.
-    /// Yours come first, and `http.tokens` do not protect them.
+    /// Yours come first, and `http.tokens` do not protect them. If you take a path of the node, the node keeps that
+    /// path's other methods, outside of your layers, unless your route takes them with axum's `any`.
     ///
     /// It drains and stops the node after SIGTERM or SIGINT, when the node has left its cluster, or when
     /// [`Cluster::shutdown`](super::Handle::shutdown) is called. From this call on, these signals no longer end the

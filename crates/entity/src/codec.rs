@@ -1,6 +1,10 @@
 //! Encodes the values of entity types: commands, events, states, replies and rejections.
 //!
 //! Each entity type chooses its [`Codec`]. [`encode`] and [`decode`] use the default one, MessagePack.
+//!
+//! MessagePack with field names is the default because it reads back the most serde types. bincode cannot read tagged,
+//! untagged or flattened types, and the crates for CBOR fail on more types than MessagePack does. JSON is larger and
+//! slower, and restricts the keys of maps.
 
 mod checked;
 mod message_pack;
@@ -42,11 +46,15 @@ const LEVELS_DECODED: u16 = 120;
 pub enum Codec {
     /// MessagePack with field names. All serde attributes work. Fields can be added with
     /// `#[serde(default)]`, removed and reordered without a new version.
+    ///
+    /// It writes `Some(None)`, `Some(())` and `Some(Value::Null)` as it writes `None`. So a command, an event or a
+    /// reply that would be read back changed is refused, and so is a job's payload or result with any such value. A
+    /// state with such a value is kept, but a node computes it from the events for each read.
     #[default]
     MessagePack,
     /// bincode 2: a third of the size and of the time, for types that manage their versions. It writes
     /// neither names nor types, so any change of a type's shape needs a new version, and the serde attributes
-    /// `tag`, `untagged`, `flatten` and `skip_serializing_if` do not work.
+    /// `tag`, `untagged`, `flatten` and `skip_serializing_if` do not work. Neither does `serde_json::Value`.
     Bincode,
 }
 

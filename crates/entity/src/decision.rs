@@ -3,6 +3,12 @@
 use super::{Effect, Entity};
 
 /// No entity has this many events: a version from here on has skipped some numbers.
+///
+/// An entity never gets the same version twice, so its next event skips numbers in three cases:
+///
+/// - The entity is new, and its shard has erased entities of its type. The event is above all their versions.
+/// - The entity has not changed since a restore. The event is above the time of the restore in microseconds.
+/// - The entity is new, and its decision has `Effect::versions_from`. The event is above that time in microseconds.
 pub const SKIPPED_VERSIONS_MIN: u64 = 100_000_000_000_000;
 
 /// The version above which new entities begin, once an entity of their type was erased at the version `erased`.

@@ -1,4 +1,4 @@
-//! Effects: commands, timers and tasks that an entity requests, committed in the same log entry as its events.
+//! Effects: commands, timers and jobs that an entity requests, committed in the same log entry as its events.
 //!
 //! EFFECTS-WITH-EVENTS: an effect is delivered at least once. The receiver records (source, effect number) in the same
 //! log entry as its own events, so each effect is applied once.
@@ -19,16 +19,16 @@ pub enum Effect {
         /// The encoded command.
         command: Versioned,
     },
-    /// Send a command to this entity at a given time. A second schedule of the same name replaces the first.
+    /// Send a command to this entity at a given time. A second timer of the same name replaces the first.
     Schedule {
-        /// Identifies the schedule within this entity.
+        /// Identifies the timer within this entity.
         name: String,
         /// The due time, in milliseconds since the epoch.
         at_ms: u64,
         /// The encoded command.
         command: Versioned,
     },
-    /// Cancel a schedule. Does nothing if it has fired or does not exist.
+    /// Cancel a timer. Does nothing if it has fired or does not exist.
     CancelSchedule {
         /// The name under which the command was scheduled.
         name: String,
@@ -43,7 +43,7 @@ pub enum Effect {
     ForgetHistory,
     /// Count the versions of this entity from this number. Only with its first events, or its first after a restore.
     StartVersion(u64),
-    /// Add a task to the dead letters, after `attempts` attempts that the runtime did not make.
+    /// Add a job to the dead letters, after `attempts` attempts that the runtime did not make.
     DeadLetter {
         /// The job that runs if an operator retries the dead letter.
         task: Task,
@@ -83,7 +83,15 @@ pub enum Effect {
 }
 
 impl Effect {
-    /// Sends `command` to the entity `id` of type `E`.
+    /// Sends `command` to the entity `id` of type `E`. If the id is invalid, or the command cannot be decoded, the
+    /// sender's own decision fails with `InvalidDecision`.
+    ///
+    /// The effects of different commands take turns. A chain of effects, each caused by the one before, ends in a dead
+    /// letter after `shard.chain_max` effects. The count begins again at the retry of that dead letter, after a job,
+    /// and after a timer that waits for 100 ms or more. An ask and its reply count as one effect.
+    ///
+    /// If one command has `shard.outbox_per_cause` effects waiting in a shard, a tell that would cause more than one
+    /// new effect waits until there is room. Effects that keep multiplying stop at about twice that limit.
     ///
     /// # Panics
     /// If the command cannot be encoded. Inside `decide`, the panic restarts the entity and returns an internal error;
@@ -103,7 +111,7 @@ impl Effect {
     }
 
     /// Like [`Effect::ask`], for up to [`ASKS_MAX`](crate::ASKS_MAX) pairs of an id and a command. All receivers are asked
-    /// at once, and [`Entity::replied`] gets their replies together.
+    /// at once, and [`Entity::replied`] gets their replies together. With no pairs, it gets empty replies at once.
     ///
     /// # Examples
     /// ```
@@ -157,13 +165,17 @@ impl Effect {
 
     /// Sends `command` to the deciding entity itself at `at_ms` (milliseconds since the epoch).
     ///
+    /// A replaced or cancelled timer never fires, even if it was already due. If the entity rejects the command, the
+    /// timer is removed. If the entity is stopped or panics, the timer is tried again after up to 10 s, and it becomes
+    /// a dead letter when a tell would.
+    ///
     /// # Panics
     /// As [`Effect::tell`].
     pub fn schedule<E: Entity>(name: impl Into<String>, at_ms: u64, command: &E::Command) -> Self {
         Self::Schedule { name: name.into(), at_ms, command: encode_command::<E>(command) }
     }
 
-    /// Cancels this entity's schedule `name`. Does nothing if it has fired or does not exist.
+    /// Cancels this entity's timer `name`. Does nothing if it has fired or does not exist.
     pub fn cancel_schedule(name: impl Into<String>) -> Self {
         Self::CancelSchedule { name: name.into() }
     }
@@ -171,6 +183,7 @@ impl Effect {
     /// Deletes this entity after this decision: its state, its events, its list rows, and the timers that earlier
     /// decisions have set. It is then an entity without events, at version 0. If it is created again, its versions
     /// are above all its earlier ones. Replies under its idempotency keys are kept as usual, and so are its tells and jobs.
+    /// A timer that this decision sets still fires.
     pub fn erase() -> Self {
         Self::Erase
     }
@@ -178,6 +191,9 @@ impl Effect {
     /// Deletes all events before those of this decision. For types whose latest events alone determine the state: the
     /// state is computed from the remaining events whenever it must be computed again. Does nothing in a decision
     /// without events.
+    ///
+    /// If the decision's own events lead to another state, it fails with `InvalidDecision`. Watch such an entity with
+    /// `EntityRef::changed`, because `EntityRef::new_events` lacks the events that are deleted.
     pub fn forget_history() -> Self {
         Self::ForgetHistory
     }
@@ -197,14 +213,16 @@ impl Effect {
         starts.max().unwrap_or(0)
     }
 
-    /// Adds a task to the dead letters: work that this entity had done elsewhere and gives up. If an operator retries
-    /// it, it runs as a task of this entity.
+    /// Adds a job to the dead letters: work that this entity had done elsewhere and gives up. If an operator retries
+    /// it, it runs as a job of this entity.
     pub fn dead_letter(task: Task, attempts: u32, error: impl Into<String>) -> Self {
         Self::DeadLetter { task, attempts, error: error.into() }
     }
 
     /// Starts a job: runs `handler` with `payload`: any value that can be encoded, or bytes. To set an earliest
     /// start or a deadline, use [`TimedTask`].
+    ///
+    /// If `tag` contains a NUL character, operators see only the part before it. The entity gets the whole tag.
     ///
     /// # Panics
     /// As [`Effect::tell`].

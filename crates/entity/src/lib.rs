@@ -58,6 +58,34 @@ use std::{borrow::Cow, fmt};
 /// Stored values outlive the build that wrote them. If a type changes so that it can no longer read its old values,
 /// raise its version and read the old ones in the matching `upcast_*` function. A state needs no upcaster: when
 /// `STATE_VERSION` changes, it is rebuilt from its events.
+///
+/// # Panics in these functions
+/// The node and all other entities keep running, and the affected entities recover with a corrected build.
+///
+/// | the panic is in | result |
+/// |---|---|
+/// | `decide`, or `evolve` during a decision | The caller gets `EntityFailed`, and nothing is committed. |
+/// | `evolve`, for a committed event | That replica cannot serve the entity, or any list of its type. |
+/// | `rows` | That replica cannot serve lists of the type while the entity has this state. |
+/// | `exists` | The request fails with `EntityFailed`. |
+/// | `placement` | Requests for that id fail with `Invalid`. A tell to it finally becomes a dead letter. |
+/// | `check` | The entity is frozen. |
+/// | `listed`, or the encoding or decoding of a state | The node rebuilds the state from the events. |
+/// | `is_in_progress` | `ask_and_settle` returns no events. |
+/// | `replied` | The replies are retried, and finally become a dead letter. |
+/// | `task_finished` | The job becomes a dead letter. |
+/// | `task_discarded` | The entity gets no command. |
+///
+/// # Slow functions
+/// A slow `decide` delays only its own entity on Tokio's multi-thread runtime. `evolve`, `rows` and `check` must always
+/// be fast, because their whole shard waits for them. Slow code also delays others in these cases:
+///
+/// - On Tokio's current-thread runtime, it stalls your other Tokio tasks, and the whole of a node without a network.
+/// - The rebuild of a state from a long history stalls its shard during a restore, inside `OwnedShard::look`, and
+///   before an entity with lists deletes events.
+/// - If code that has always been fast blocks for the first time, one other Tokio task on its thread may have to wait.
+/// - The first slow call of `evolve`, `rows` or `check` occupies a worker thread. If such calls occupy all of them, the
+///   node stalls.
 pub trait Entity: Sized + Send + Sync + 'static {
     /// The name in keys, URLs and metrics: lower-case letters, digits and `_`. Never change it.
     const TYPE: &'static str;
@@ -103,12 +131,17 @@ pub trait Entity: Sized + Send + Sync + 'static {
     const IS_BUILT_IN: bool = false;
 
     /// The result of applying all events. The default value is the state before the first event.
+    ///
+    /// A state that is already above [`codec::STATE_BYTES_MAX`], for example after a change of `evolve`, still accepts
+    /// the commands that shrink or delete it. A node does not store a state that is above
+    /// [`codec::STATE_STORED_BYTES_MAX`] or cannot be encoded. It rebuilds such a state whenever it needs it.
     type State: Default + Clone + Serialize + DeserializeOwned + Send + Sync + 'static;
     /// A request to the entity, the input of `decide`.
     type Command: Serialize + DeserializeOwned + Send + 'static;
     /// A stored fact, which `evolve` applies to the state.
     type Event: Serialize + DeserializeOwned + Clone + Send + Sync + 'static;
-    /// The answer to an accepted command.
+    /// The answer to an accepted command. It has no version. If a node cannot decode a reply, its caller gets the error
+    /// `OutcomeUnknown`, also for a reply that an earlier build has stored under an idempotency key.
     type Reply: Serialize + DeserializeOwned + Clone + Send + 'static;
     /// A refusal that the caller is expected to handle. Outages are not rejections.
     type Rejection: fmt::Display + fmt::Debug + Serialize + DeserializeOwned + Clone + Send + 'static;
@@ -153,6 +186,8 @@ pub trait Entity: Sized + Send + Sync + 'static {
     }
 
     /// The list rows of an entity that has events. Pure. A list shows all changes that its replica has applied.
+    ///
+    /// A node writes a row only when the row has changed, so avoid rows that change with every event.
     fn rows(_state: &Self::State) -> Vec<Row> {
         Vec::new()
     }
@@ -191,24 +226,30 @@ pub trait Entity: Sized + Send + Sync + 'static {
 
     /// Checks the state's conservation laws, such as sums that must always hold. The error names the broken law. Pure.
     /// Every replica runs this check now and then. An entity that fails it is frozen: it takes no commands until a
-    /// newer build computes a state that passes.
+    /// newer build computes a state that passes. It can still be read, and a repeated idempotency key gets its reply.
+    ///
+    /// The owner checks an entity whenever it loads it for a command. Each replica checks some entities at the interval
+    /// `shard.audit_interval`: changed ones soon, and all stored ones in turn, from a random place after each start.
     fn check(_state: &Self::State) -> Result<(), String> {
         Ok(())
     }
 
     /// Converts the replies to an [`Effect::ask`] or an [`Effect::ask_all`] into a command to this entity. Pure. `None`
     /// drops the replies.
+    ///
+    /// The replies arrive even if the entity was erased in the meantime. Their command can arrive before or after a
+    /// tell that a receiver has sent in the same decision. If it is rejected or fails, it is treated like a tell.
     fn replied(_replies: Replies) -> Option<Self::Command> {
         None
     }
 
-    /// Converts the outcome of a task into a command to this entity. `None` drops the outcome.
+    /// Converts the outcome of a job into a command to this entity. `None` drops the outcome.
     fn task_finished(_outcome: TaskOutcome) -> Option<Self::Command> {
         None
     }
 
-    /// Converts the discarding of a dead letter into a command to this entity: its task was given up, and an operator
-    /// then discarded it. There is no output or error, because the task was not done. `None` sends no command.
+    /// Converts the discarding of a dead letter into a command to this entity: its job was given up, and an operator
+    /// then discarded it. There is no output or error, because the job was not done. `None` sends no command.
     fn task_discarded(_handler: &str, _tag: &str) -> Option<Self::Command> {
         None
     }

@@ -1,4 +1,4 @@
-//! Tasks: work that a handler does outside the entity, at least once.
+//! Jobs: work that a handler does outside the entity, at least once.
 //!
 //! A payload is any value that can be encoded. A `Vec<u8>` is passed on unchanged; everything else goes through
 //! [`codec`].
@@ -7,12 +7,12 @@ use super::codec;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{any::Any, time::Duration};
 
-/// A unit of work for a task handler.
+/// A unit of work for a job handler.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Task {
     /// The registered handler's name, which is also the name of its queue.
     pub handler: String,
-    /// Chosen by the entity. [`TaskOutcome`] returns it, so that the entity can tell its tasks apart.
+    /// Chosen by the entity. [`TaskOutcome`] returns it, so that the entity can tell its jobs apart.
     pub tag: String,
     /// The handler's input.
     #[serde(with = "serde_bytes")]
@@ -28,11 +28,11 @@ pub struct TimedTask {
     pub task: Task,
     /// No attempt starts before this time. Milliseconds since the epoch; 0 means at once.
     pub run_at_ms: u64,
-    /// The task is given up if it is not done by this time. `None` uses the queue's deadline.
+    /// The job is given up if it is not done by this time. `None` uses the queue's deadline.
     pub deadline_ms: Option<u64>,
 }
 
-/// The retry policy of a task. A field of 0 uses the queue's value, or [`Retry::BUILT_IN`]'s if the queue has none. The
+/// The retry policy of a job. A field of 0 uses the queue's value, or [`Retry::BUILT_IN`]'s if the queue has none. The
 /// default leaves everything to the queue.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retry {
@@ -46,7 +46,7 @@ pub struct Retry {
     pub attempt_timeout_ms: u64,
 }
 
-/// The outcome of a task, passed to [`super::Entity::task_finished`].
+/// The outcome of a job, passed to [`super::Entity::task_finished`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskOutcome {
     /// The name of the handler that has run the job.
@@ -55,7 +55,7 @@ pub struct TaskOutcome {
     pub tag: String,
     /// Number of attempts that were made.
     pub attempts: u32,
-    /// The handler's output, or the last error if the task was given up.
+    /// The handler's output, or the last error if the job was given up.
     pub result: Result<Vec<u8>, String>,
 }
 
@@ -87,7 +87,7 @@ impl TimedTask {
         self
     }
 
-    /// Sets the deadline. The task is given up earlier if the next attempt would start after the deadline, even if
+    /// Sets the deadline. The job is given up earlier if the next attempt would start after the deadline, even if
     /// attempts are left.
     #[must_use]
     pub fn deadline_ms(mut self, at_ms: u64) -> Self {
@@ -104,7 +104,7 @@ impl TimedTask {
 }
 
 impl Retry {
-    /// The values that apply if neither the task nor the queue sets them.
+    /// The values that apply if neither the job nor the queue sets them.
     pub const BUILT_IN: Self =
         Self { attempts_max: 10, backoff_min_ms: 100, backoff_max_ms: 30_000, attempt_timeout_ms: 30_000 };
 
@@ -130,14 +130,14 @@ impl Retry {
 }
 
 impl TaskOutcome {
-    /// Decodes the handler's output. Output that cannot be decoded is an error, too, because the result of the task is
+    /// Decodes the handler's output. Output that cannot be decoded is an error, too, because the result of the job is
     /// then unknown.
     pub fn read<T: DeserializeOwned + 'static>(self) -> Result<T, String> {
         decode_payload(self.result?).map_err(|e| e.to_string())
     }
 }
 
-/// Encodes a task's input or output.
+/// Encodes a job's input or output.
 pub fn encode_payload<P: Serialize + 'static>(mut payload: P) -> Result<Vec<u8>, codec::Error> {
     match (&mut payload as &mut dyn Any).downcast_mut::<Vec<u8>>() {
         Some(bytes) => Ok(std::mem::take(bytes)),

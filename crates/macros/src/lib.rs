@@ -6,6 +6,11 @@
 //! ```
 //!
 //! The output only connects the user's functions with `quorate::__private`. All behaviour is there, or in `Entity`.
+//! So the trait stays the only model of an entity.
+//!
+//! A function is a command if it takes a `Draft`, and every other item goes to the trait. So a misspelt item is an
+//! error, and never an unused helper. Routes are listed in the attribute, which shows all that is exposed in one place.
+//! Commands, replies and rejections are stored by name, so bincode is refused.
 
 #![warn(missing_docs)]
 

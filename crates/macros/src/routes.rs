@@ -1,4 +1,7 @@
 //! Writes the function `with_routes`.
+//!
+//! `Builder::entity` sees only the trait, so it cannot register routes. The compiler warns if nobody calls this
+//! function, unless a library exports the type.
 
 use crate::{
     arguments::Http,

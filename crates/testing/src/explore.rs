@@ -1,4 +1,4 @@
-//! Repeats a test with many seeds, and reports the first failure.
+//! Repeats a test with many random seeds, and reports the first failure.
 
 use quorate_telemetry::panic_message;
 use std::{
@@ -6,7 +6,7 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
 };
 
-/// The environment variable that selects one seed.
+/// The environment variable that selects one random seed.
 const SEED_VARIABLE: &str = "QUORATE_SEED";
 
 thread_local! {
@@ -14,7 +14,7 @@ thread_local! {
     static STEPS: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
-/// Runs `test` once for each seed. If the environment variable `QUORATE_SEED` is set, runs it only with that seed.
+/// Runs `test` once for each random seed, or only with the one in the environment variable `QUORATE_SEED`.
 ///
 /// # Panics
 /// At the first seed with which `test` panics. The message has the seed, the steps of its [`World`](crate::World), and

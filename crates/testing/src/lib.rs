@@ -1,14 +1,14 @@
 //! Tests of entities without a cluster.
 //!
-//! A [`World`] runs entities with their tells, asks, timers and tasks in one thread and in virtual time. A seed chooses
-//! the order, and [`explore`] repeats a test with many seeds. [`assert_events_readable`] and
+//! A [`World`] runs entities with their tells, asks, timers and jobs in one thread and in virtual time. A random seed
+//! chooses the order, and [`explore`] repeats a test with many of them. [`assert_events_readable`] and
 //! [`assert_stored_readable`] keep stored entities readable.
 //!
 //! ```text
 //! World::ask ─▶ decide, twice ─▶ events ─▶ state, and a copy that is read from storage
 //!                   ▲              │
 //!                   │              ▼
-//!                   └── the seed ◀── tells · asks · timers · tasks ──▶ dead letters
+//!                   └── the seed ◀── tells · asks · timers · jobs ───▶ dead letters
 //! ```
 //!
 //! A world never waits, and reads neither a clock nor a file. Its checks fail with a panic, like assertions.

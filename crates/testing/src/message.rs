@@ -2,7 +2,7 @@
 
 use quorate_entity::{Entity, EntityKey, Task, Versioned, decode_command};
 
-/// A tell, an ask, the replies to asks, a timer, a task or the outcome of a task that waits in a [`World`](crate::World).
+/// A tell, an ask, the replies to asks, a timer, a job or the outcome of a job that waits in a [`World`](crate::World).
 #[derive(Debug, Clone)]
 pub struct Message {
     pub(crate) sender: EntityKey,
@@ -37,7 +37,7 @@ pub(crate) enum Content {
         command: Versioned,
     },
     Task(Queued),
-    /// `error` is the reason why the task was given up.
+    /// `error` is the reason why the job was given up.
     Outcome {
         task: Queued,
         command: Versioned,
@@ -54,11 +54,11 @@ pub(crate) struct AskId {
     pub index: usize,
 }
 
-/// A task and its progress.
+/// A job and its progress.
 #[derive(Debug, Clone)]
 pub(crate) struct Queued {
     pub task: Task,
-    /// Identifies the task in its idempotency key.
+    /// Identifies the job in its idempotency key.
     pub number: u64,
     pub queued_at_ms: u64,
     pub deadline_ms: Option<u64>,
@@ -72,7 +72,7 @@ pub(crate) struct Queued {
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct DeadLetter {
-    /// The tell, the ask, the replies or the task.
+    /// The tell, the ask, the replies or the job.
     pub message: Message,
     /// The reason why it was given up.
     pub error: String,
@@ -88,7 +88,7 @@ impl Message {
         &self.sender
     }
 
-    /// The entity that gets the command. Replies, timers and the outcomes of tasks return to their sender.
+    /// The entity that gets the command. Replies, timers and the outcomes of jobs return to their sender.
     pub fn receiver(&self) -> &EntityKey {
         match &self.content {
             Content::Tell { to, .. } | Content::Ask { to, .. } => to,
@@ -109,7 +109,7 @@ impl Message {
         decode_command::<E>(command).ok()
     }
 
-    /// The task, if this is one that has not ended.
+    /// The job, if this is one that has not ended.
     pub fn task(&self) -> Option<&Task> {
         if let Content::Task(queued) = &self.content { Some(&queued.task) } else { None }
     }

@@ -17,6 +17,9 @@ struct Sample<'a> {
 ///
 /// [`World::fixture`](crate::World::fixture) writes `fixture`. Keep one for each release, and never change it.
 ///
+/// bincode stores no names, so two fields of one type that have changed places still decode. For a type with that
+/// codec, also call [`assert_events_readable`](crate::assert_events_readable), which compares the values.
+///
 /// # Panics
 /// If the fixture is empty, if `placement` has changed, if an event cannot be read, or if a state of the present
 /// [`Entity::STATE_VERSION`] is not the one that its events lead to.

@@ -28,24 +28,28 @@ use std::{
     time::Duration,
 };
 
-/// Entity types, taps and task handlers that [`World::app`] registers together, such as the shop.
+/// Entity types, taps and job handlers that [`World::app`] registers together, such as the shop.
 pub trait WorldApp {
     /// Registers the parts of this app.
     fn add_to(self, world: World) -> World;
 }
 
-/// Runs entities with their tells, asks, timers and tasks in one thread, in virtual time.
+/// Runs entities with their tells, asks, timers and jobs in one thread, in virtual time.
 ///
-/// Effects wait until the test calls [`World::settle`], [`World::advance`] or a method like them. The seed then chooses
-/// the order of all that is due. Tells and asks from one entity to another stay in order, as in a cluster. The same seed
-/// and the same calls give the same steps.
+/// Effects wait until the test calls [`World::settle`], [`World::advance`] or a method like them. The random seed then
+/// chooses the order of all that is due. Tells and asks from one entity to another stay in order, as in a cluster. The
+/// same random seed and the same calls give the same steps, unless an entity depends on the order of a `HashMap`.
 ///
 /// A world refuses the commands that a cluster refuses, and gives up the same effects. It panics if
 ///
 /// - `decide` is not pure,
-/// - a command, event, reply, rejection, state or task payload cannot be decoded,
+/// - a command, event, reply, rejection, state or job payload cannot be decoded,
 /// - a state differs from the one that its stored events lead to, or fails [`Entity::check`],
-/// - the code of an entity or a task handler panics.
+/// - the code of an entity or a job handler panics.
+///
+/// It compares values through serde, so they need neither `Debug` nor `PartialEq`. It ignores the order of the elements
+/// in maps, hash sets and heaps. It checks the order inside a job's payload or a tell only if the job's handler or the
+/// receiver's type is registered.
 ///
 /// A world that is dropped during a panic prints its steps.
 #[must_use = "a world does nothing until it is asked"]
@@ -76,7 +80,7 @@ impl World {
     /// The time at which every world begins, in milliseconds since the Unix epoch.
     pub const START_MS: u64 = 1_800_000_000_000;
 
-    /// A world without entity types. `seed` chooses the order of effects, the faults of tasks, and `Context::random`.
+    /// A world without entity types. `seed` chooses the order of effects, the faults of jobs, and `Context::random`.
     pub fn new(seed: u64) -> Self {
         Self {
             seed,
@@ -154,8 +158,8 @@ impl World {
         self
     }
 
-    /// Lets the seed delay each tell, each ask and the replies by up to `max`, so that timers can overtake them. By
-    /// default, they take no time.
+    /// Lets the random seed delay each tell, each ask and the replies by up to `max`, so that timers can overtake them.
+    /// By default, they take no time.
     pub fn delay_tells(mut self, max: Duration) -> Self {
         self.tell_delay_max_ms = millis(max);
         self
@@ -242,7 +246,7 @@ impl World {
         self.stored::<E>(id).map_or(0, |stored| stored.version)
     }
 
-    /// Describes each tell, timer, task outcome and command with replies that its receiver has rejected. A cluster drops
+    /// Describes each tell, timer, job outcome and command with replies that its receiver has rejected. A cluster drops
     /// those silently. A rejected ask is not among them, because its sender gets the rejection.
     pub fn rejections(&self) -> &[String] {
         &self.rejections

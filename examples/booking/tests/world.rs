@@ -1,4 +1,4 @@
-//! The entities in virtual time. Each seed chooses another order of the effects, and lets jobs fail or run twice.
+//! The entities in virtual time. Each random seed orders the effects differently, and lets jobs fail or run twice.
 
 use booking::{
     seat::{Command, HOLD_MS, PRICE, Refusal, SEND_TICKET, Seat, State, Ticket},

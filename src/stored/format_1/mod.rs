@@ -6,7 +6,7 @@
 //! ```
 //!
 //! - Every event keeps its number, so versions, ETags and the positions of webhooks stay valid.
-//! - Every task keeps its idempotency key, and every gateway operation its key and its request.
+//! - Every job keeps its idempotency key, and every gateway operation its key and its request.
 //! - A value that cannot be carried over is an error that names it.
 //!
 //! Format 1 encoded every value in bincode. The values of an app's own types are decoded as that and encoded in the
@@ -26,7 +26,7 @@ use quorate_runtime::replica::{
 };
 use std::collections::BTreeMap;
 
-/// The rows of a backup. The values of entity types and tasks in them are bytes.
+/// The rows of a backup. The values of entity types and jobs in them are bytes.
 #[derive(Default)]
 struct Data {
     taken_at_ms: u64,
@@ -60,7 +60,7 @@ struct Pending {
     given_up: Option<(String, u64)>,
 }
 
-/// Converts the values of entity types and tasks.
+/// Converts the values of entity types and jobs.
 trait Recode {
     /// `None` drops a command that the present entity type has no use for.
     fn command(&mut self, to: &EntityKey, command: &Versioned) -> Result<Option<Versioned>, String>;

@@ -153,7 +153,7 @@ impl From<OldOutgoing> for Outgoing {
     }
 }
 
-/// A task before its first attempt.
+/// A job before its first attempt.
 pub(super) fn queued(task: Task, queued_at_ms: u64) -> QueuedTask {
     let (first_number, deadline_ms, last_error) = (None, None, None);
     QueuedTask { task, first_number, queued_at_ms, deadline_ms, attempts: 0, next_at_ms: 0, last_error }

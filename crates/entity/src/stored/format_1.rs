@@ -8,7 +8,7 @@ use crate::{
 use serde::{Serialize, de::DeserializeOwned};
 use std::{any::TypeId, cell::Cell};
 
-/// Precedes a task's payload in bincode. No MessagePack value begins with the first byte. A handler's type of payloads
+/// Precedes a job's payload in bincode. No MessagePack value begins with the first byte. A handler's type of payloads
 /// need not be serializable, so a payload cannot be encoded again.
 pub(crate) const PAYLOAD_PREFIX: &[u8] = b"\xc1bincode";
 

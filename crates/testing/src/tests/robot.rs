@@ -128,7 +128,7 @@ pub fn run(task: TimedTask) -> Do {
     Do::Effect(task.into())
 }
 
-/// A task for the handler `mail`.
+/// A job for the handler `mail`.
 pub fn mail() -> TimedTask {
     TimedTask::new("mail", "", "ada".to_owned())
 }

@@ -1,4 +1,4 @@
-//! Attempts of tasks, and their faults.
+//! Attempts of jobs, and their faults.
 
 use super::{assert_contains, failure_of, robot::*};
 use crate::{TaskFaults, World, explore};

@@ -16,7 +16,7 @@ const REFUSED_WAIT_MIN_MS: u64 = 5;
 const REFUSED_WAIT_MAX_MS: u64 = 2000;
 
 impl World {
-    /// The tells, asks, replies, tasks and task outcomes that wait, oldest first.
+    /// The tells, asks, replies, jobs and job outcomes that wait, oldest first.
     pub fn messages(&self) -> &[Message] {
         &self.messages
     }
@@ -43,12 +43,12 @@ impl World {
         self.carry_out(message, self.messages.len());
     }
 
-    /// The tells, asks, replies and tasks that were given up, oldest first.
+    /// The tells, asks, replies and jobs that were given up, oldest first.
     pub fn dead_letters(&self) -> &[DeadLetter] {
         &self.dead_letters
     }
 
-    /// Queues all dead letters again, as an operator can. A task keeps its idempotency key.
+    /// Queues all dead letters again, as an operator can. A job keeps its idempotency key.
     pub fn retry_dead_letters(&mut self) {
         for DeadLetter { mut message, .. } in std::mem::take(&mut self.dead_letters) {
             self.begin(format!("retry the dead {}", message.label()));
@@ -59,7 +59,7 @@ impl World {
         }
     }
 
-    /// Deletes all dead letters, as an operator can. The entity of a task learns of it through `task_discarded`.
+    /// Deletes all dead letters, as an operator can. The entity of a job learns of it through `task_discarded`.
     /// The outcome of an ask is `NoReply::Lost`.
     pub fn discard_dead_letters(&mut self) {
         for DeadLetter { message, .. } in std::mem::take(&mut self.dead_letters) {

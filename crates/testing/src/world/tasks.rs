@@ -1,4 +1,4 @@
-//! Runs the attempts of tasks with the retry rules of a cluster, and adds faults that the seed chooses.
+//! Runs the attempts of jobs with the retry rules of a cluster, and adds faults that the random seed chooses.
 
 use super::{World, millis};
 use crate::message::{Content, Message, Queued};
@@ -14,7 +14,7 @@ const INJECTED: &str = "a failure that the seed has chosen";
 /// The outer error is a payload that cannot be decoded, or an output that cannot be encoded.
 pub(super) type Handler = Box<dyn FnMut(TaskContext, Vec<u8>) -> Result<Result<Vec<u8>, TaskError>, codec::Error>>;
 
-/// The faults that the seed adds to tasks.
+/// The faults that the random seed adds to jobs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TaskFaults {
@@ -24,12 +24,12 @@ pub enum TaskFaults {
     /// the retry policy and the deadline allow always reaches the handler.
     #[default]
     Transient,
-    /// Like `Transient`, and some tasks fail in every attempt. They become dead letters.
+    /// Like `Transient`, and some jobs fail in every attempt. They become dead letters.
     Permanent,
 }
 
 impl World {
-    /// Registers the handler of the tasks called `name`. It is a plain function, and takes no time. Without a handler,
+    /// Registers the handler of the jobs called `name`. It is a plain function, and takes no time. Without a handler,
     /// every attempt fails, as in a cluster.
     pub fn task_handler<P, R>(
         mut self,
@@ -57,17 +57,17 @@ impl World {
         self
     }
 
-    /// Sets the faults of tasks. The default is [`TaskFaults::Transient`].
+    /// Sets the faults of jobs. The default is [`TaskFaults::Transient`].
     pub fn task_faults(mut self, faults: TaskFaults) -> Self {
         self.task_faults = faults;
         self
     }
 
-    /// Ends a task that the test has taken from [`World::messages_mut`]: with the output of a handler, or with the
+    /// Ends a job that the test has taken from [`World::messages_mut`]: with the output of a handler, or with the
     /// error after which it is given up. Its outcome then waits among the messages.
     ///
     /// # Panics
-    /// If the message is no task.
+    /// If the message is no job.
     pub fn finish_task(&mut self, task: Message, result: Result<Vec<u8>, String>) {
         self.begin(format!("{}, ended by the test", task.label()));
         let mut queued = self.task_of(&task);
@@ -137,7 +137,7 @@ impl World {
         })
     }
 
-    /// Queues the command that tells the entity. A task that is given up always leaves a dead letter.
+    /// Queues the command that tells the entity. A job that is given up always leaves a dead letter.
     fn end(&mut self, message: Message, task: Queued, result: Result<Vec<u8>, String>) {
         let error = result.as_ref().err().cloned();
         let (handler, tag) = (task.task.handler.clone(), task.task.tag.clone());
@@ -153,7 +153,7 @@ impl World {
         }
     }
 
-    /// The retry policy and the deadline of a task: its own, or its queue's, or the built-in ones.
+    /// The retry policy and the deadline of a job: its own, or its queue's, or the built-in ones.
     fn limits_of(&self, queued: &Queued) -> (Retry, u64) {
         let queue = self.registry.queue(&queued.task.handler).cloned().unwrap_or_default();
         let of_queue = queue.deadline.map(|deadline| queued.queued_at_ms.saturating_add(millis(deadline)));

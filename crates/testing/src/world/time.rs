@@ -28,7 +28,7 @@ impl World {
         self.now_ms = until_ms;
     }
 
-    /// Carries out all effects that are due, and those that they lead to. No time passes, so a task whose attempt fails
+    /// Carries out all effects that are due, and those that they lead to. No time passes, so a job whose attempt fails
     /// keeps waiting for the next one.
     ///
     /// # Panics
@@ -39,7 +39,7 @@ impl World {
         }
     }
 
-    /// Lets time pass until no tell, timer or task is left.
+    /// Lets time pass until no tell, timer or job is left.
     ///
     /// # Panics
     /// If that never happens, as with a timer that always sets the next one. Use [`World::advance`] then.
@@ -52,7 +52,7 @@ impl World {
         self.fail("the world never becomes idle: use `advance` for timers that repeat");
     }
 
-    /// Carries out one effect that is due, which the seed chooses. Returns `false` if none is due.
+    /// Carries out one effect that is due, which the random seed chooses. Returns `false` if none is due.
     pub fn step(&mut self) -> bool {
         let Some(chosen) = self.choose() else { return false };
         match chosen.checked_sub(self.messages.len()) {

@@ -31,7 +31,7 @@ use std::{
     sync::Arc,
 };
 
-/// The policy of gateway tasks in format 1.
+/// The policy of gateway jobs in format 1.
 const RETRY: Retry = Retry { attempts_max: 8, backoff_min_ms: 100, backoff_max_ms: 10_000, attempt_timeout_ms: 10_000 };
 
 /// The reservations that ran out at a stock: the owner and the SKU.
