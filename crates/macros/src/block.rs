@@ -154,6 +154,10 @@ fn check_lists(items: &[ImplItem]) -> Result<(), Mistake> {
     let find = |wanted: &str| items.iter().filter_map(name_of).find(|name| *name == wanted);
     match (find("rows"), find("LISTS_VERSION")) {
         (Some(rows), None) => Err(Mistake::new(rows, "`rows` has no effect without `const LISTS_VERSION: u16 = 1;`")),
+        // Without the names, a query for a misspelt list would return an empty page.
+        (Some(rows), Some(_)) if find("LISTS").is_none() => {
+            Err(Mistake::new(rows, "name the lists of `rows`, as in `const LISTS: &[&str] = &[\"all\"];`"))
+        }
         _ => Ok(()),
     }
 }

@@ -55,6 +55,7 @@ fn wrong_item_is_named() {
     let cases = [
         ("type Event = u8;", "Event", "writes `Event` itself"),
         ("fn rows(&self) {}", "rows", "without `const LISTS_VERSION"),
+        ("const LISTS_VERSION: u16 = 1; fn rows(&self) {}", "rows", "name the lists"),
         ("fn decide() {}", "decide", "writes `decide` itself"),
         ("fn add(&mut self, tip: u8) {}", "add", "takes `&mut Draft<Self>` in place of `self`"),
         ("fn chekc(&self) {}", "chekc", "no item of `Entity`"),
