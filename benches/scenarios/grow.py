@@ -20,7 +20,7 @@ from harness.waiting import retry_until
 from scenarios.pause import quorate
 from support.paced import SKUS, Load
 
-# The load runs for these seconds before the baseline, and after the move.
+# The load runs for these seconds before the baseline, and after the resharding.
 WARM_UP, AFTERMATH = 5, 10
 PROGRESS_EVERY = 5
 # The run ends at this number of failed requests, because an overloaded cluster does not recover while the load lasts.
@@ -68,7 +68,7 @@ def fill(nodes: Nodes, orders: int, clients: int) -> tuple[int, float]:
 
 
 async def grow(nodes: Nodes, shards: int, load: Load) -> Move:
-    """Runs `quorate grow`, and watches the move until the new shards serve."""
+    """Runs `quorate grow`, and watches the resharding until the new shards serve."""
     began, attempts, arguments = time.monotonic(), 1, ["grow", "--shards", str(shards), "--url", nodes.url(0)]
     command = await asyncio.create_subprocess_exec(nodes.binary, *arguments, stdout=sys.stderr)
     try:
@@ -78,7 +78,7 @@ async def grow(nodes: Nodes, shards: int, load: Load) -> Move:
             if load.failures.total() >= FAILED_MAX:
                 rate = rate_between(load.confirmed_at, began, time.monotonic())
                 raise RuntimeError(
-                    f"the move has overloaded the cluster: it confirmed {rate:,.0f} orders per second on average, "
+                    f"resharding has overloaded the cluster: it confirmed {rate:,.0f} orders per second on average, "
                     f"and these requests failed: {dict(load.failures)}"
                 )
             status, growth = await asyncio.to_thread(nodes.call, 0, "GET", "/admin/v1/growth", timeout=30)
@@ -141,7 +141,7 @@ def show(load: Load, move: Move, baseline_seconds: int) -> None:
     for reason, count in load.failures.most_common():
         print(f"  {count:,}: {reason}")
     print(f"orders per second during the copy: {during:,.0f}, or {during / baseline:.2f} of {baseline:,.0f} before")
-    print(f"time of the move: {move.ended - move.began:.1f} s")
+    print(f"time of the resharding: {move.ended - move.began:.1f} s")
     print(f"attempts to switch: {move.attempts}", flush=True)
 
 
@@ -151,18 +151,18 @@ def check_orders(nodes: Nodes, confirmed: int, failed: int, sample: list[dict[st
     sold = units_sold(nodes)
     assert sold <= confirmed + failed, f"{sold:,} units are sold to {confirmed:,} orders"
     for order in sample:
-        assert get(nodes, f"/v1/orders/{order['id']}") == order, f"the move has changed {order}"
+        assert get(nodes, f"/v1/orders/{order['id']}") == order, f"resharding has changed {order}"
     print(f"afterwards: {sold:,} units sold to {confirmed:,} confirmed orders; {len(sample)} old orders are unchanged")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--orders", type=int, default=1_000_000)
-    parser.add_argument("--shards", type=int, default=48, help="after the move")
+    parser.add_argument("--shards", type=int, default=48, help="after the resharding")
     parser.add_argument("--clients", type=int, default=256, help="that store the orders")
     parser.add_argument("--share", type=float, default=0.5, help="the load, as a share of the highest rate")
-    parser.add_argument("--baseline", type=int, default=30, help="seconds of load before the move")
-    parser.add_argument("--move-max", type=int, default=3600, help="seconds after which the move counts as failed")
+    parser.add_argument("--baseline", type=int, default=30, help="seconds of load before the resharding")
+    parser.add_argument("--move-max", type=int, default=3600, help="seconds after which resharding counts as failed")
     parser.add_argument("--binary", default="target/release/quorate")
     parser.add_argument("--folder", help="for the data of the nodes")
     args = parser.parse_args()

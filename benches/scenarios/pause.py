@@ -1,4 +1,4 @@
-"""Measures the pause of a move to another cluster: from `quorate hold` until the new cluster takes a write.
+"""Measures the pause of a migration to another cluster: from `quorate hold` until the new cluster takes a write.
 
     cargo build --release && benches/run pause [--orders 1000000] [--shards 18]
 
@@ -36,7 +36,7 @@ def fill(nodes: Nodes, orders: int, clients: int) -> int:
 
 
 def move(old: Nodes, orders: int, shards: int) -> None:
-    """Moves the data of running nodes into three new ones, as docs/operate/backup.md says, and prints the times."""
+    """Copies the data of running nodes into three new ones, as docs/operate/backup.md says, and prints the times."""
     file = old.folder / "held.backup"
     with ready_nodes(old.binary, [f"cluster.shards={shards}"], folder=old.folder.parent) as new:
         began = time.monotonic()

@@ -20,7 +20,7 @@ from support.python_app import PythonApp
 
 PROGRAM = ROOT / "benches/support/apps/streams_workflows.py"
 RUNS = "/v1/workflows/stream"
-PATIENCE_SECONDS = 120
+TIMEOUT_SECONDS = 120
 
 
 async def follow(url: str, key: int, connected: asyncio.Event) -> list[float]:
@@ -49,10 +49,10 @@ async def measure(nodes: Any, runs: int, seconds: float) -> list[list[float]]:
     connections = [asyncio.Event() for _ in range(runs)]
     readers = asyncio.gather(*(follow(nodes.url(key % 3), key, connections[key]) for key in range(runs)))
     for connected in connections:
-        await asyncio.wait_for(connected.wait(), PATIENCE_SECONDS)
+        await asyncio.wait_for(connected.wait(), TIMEOUT_SECONDS)
     # The runs begin when all readers are there.
     await asyncio.to_thread(nodes.call, 0, "PUT", "/v1/queues/stream", {"paused": False})
-    return await asyncio.wait_for(readers, seconds + PATIENCE_SECONDS)
+    return await asyncio.wait_for(readers, seconds + TIMEOUT_SECONDS)
 
 
 def show(name: str, delays: list[float]) -> None:

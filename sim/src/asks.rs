@@ -2,7 +2,7 @@
 //! decides, and records that number. Each ask must take effect once, and the poller must get the recorded number once.
 //!
 //! Counters also reject asks, and panic. Some asks and some replies are refused for seconds, so that failovers, snapshots,
-//! backups and moves meet asks of which only a part is answered.
+//! backups and reshardings meet asks of which only a part is answered.
 
 use crate::{counters, deploys::panic_if, faults::pause, settings::one_of, violation, world::World};
 use quorate::{

@@ -29,7 +29,7 @@ const CANARIES: &[u8] = b"e\x06canary";
 const IDS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 const POLL: Duration = Duration::from_millis(500);
 /// The operator chooses between replicas that have differed without a majority for this long.
-const DISPUTE_PATIENCE: Duration = Duration::from_secs(8);
+const DISPUTE_TIMEOUT: Duration = Duration::from_secs(8);
 
 const DAMAGES: &str = "rows of a replica are changed";
 const LOSES_PROGRESS: &str = "a replica loses its position";
@@ -112,7 +112,7 @@ pub async fn damage_and_wait(world: &Arc<World>, random: &mut StdRng) {
         }
         if !is_disputed(world, group).await {
             agreed_at = Instant::now();
-        } else if agreed_at.elapsed() >= DISPUTE_PATIENCE {
+        } else if agreed_at.elapsed() >= DISPUTE_TIMEOUT {
             choose(world, group).await;
         }
         sleep(POLL).await;

@@ -38,7 +38,7 @@ const REQUEST_PAUSE_MS: RangeInclusive<u64> = 100..=2_000;
 const BEAT: Duration = Duration::from_secs(3);
 const BEATS: u32 = 4;
 /// The time in which a healed cluster runs its services, has settled again, or has delivered its tells.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 const DEPLOYS: &str = "operator deploys a build";
 const TOO_OLD: &str = "gauge: a node is too old";
@@ -230,14 +230,14 @@ pub async fn finish(world: &World) -> Vec<String> {
     let owners = (0..world.shards()).map(owner_of);
     let places: Vec<String> = world.members().into_iter().map(name).chain(owners).collect();
     let is_silent = |place: &String| beats.lock().get(place).is_none_or(|at| *at < healed);
-    until(PATIENCE, || !places.iter().any(is_silent)).await;
+    until(TIMEOUT, || !places.iter().any(is_silent)).await;
     found.extend(places.into_iter().filter(is_silent).map(|place| format!("no service runs on {place}")));
 
     for machine in 0..world.size() {
         if world.build(machine) != CORRECTED {
             world.deploy(machine, CORRECTED);
         }
-        if !until(PATIENCE, || world.is_settled()).await {
+        if !until(TIMEOUT, || world.is_settled()).await {
             found.push(format!("the cluster does not settle after the corrected build is on {}", name(machine)));
         }
     }
@@ -246,7 +246,7 @@ pub async fn finish(world: &World) -> Vec<String> {
 }
 
 async fn until_recovered(world: &World) -> Vec<String> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let Some(Up { cluster, .. }) = world.nodes().pop() else { return vec!["no node runs".into()] };
         let letters = cluster.dead_letters(None, 100).await.map(|page| page.data).unwrap_or_default();

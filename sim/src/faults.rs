@@ -55,7 +55,7 @@ const ASK_TARGETS: &[(Point, u64)] = &[(Point::AskDecided, 120), (Point::Replies
 /// The share of the faults at those steps that hit a random member. It may own the other side of the ask.
 const OTHER_SIDE_SHARE: f64 = 0.4;
 
-/// The same for the steps of a move to more shards. They follow each other closely, so a world has traps at only some.
+/// The same for the steps of a resharding. They follow each other closely, so a world has traps at only some.
 const MOVE_TARGETS: &[(Point, u64)] = &[
     (Point::TracksChanges, 20),
     (Point::CopiesRows, 20),

@@ -1,7 +1,8 @@
-//! An operator who moves the cluster to more shards during the faults, and cancels some of the moves.
+//! An operator who reshards the cluster during the faults, and cancels some of the reshardings.
 //!
-//! The checks of all loads hold across a move. This module adds the requests that a move must withstand: tells that are in
-//! progress at the seal, chunks that arrive again after later ones, and tells of the old shards that arrive after the switch.
+//! The checks of all loads hold across a resharding. This module adds the requests that it must withstand: tells in
+//! progress at the seal, chunks that arrive again after later ones, and tells of the old shards that arrive after the
+//! switch.
 
 use crate::{
     counters,
@@ -30,7 +31,7 @@ pub const SHARDS_MAX: u16 = 6;
 const CANCELLED_SHARE: f64 = 0.3;
 const CANCEL_AFTER_MS: RangeInclusive<u64> = 0..=4_000;
 const POLL: Duration = Duration::from_millis(500);
-/// The time for which tells are sent after a step of a move.
+/// The time for which tells are sent after a step of a resharding.
 const BUSY_FOR: Duration = Duration::from_millis(1_500);
 /// The pause before each repetition of the late tells, while the new shards open.
 const OPEN_MS: RangeInclusive<u64> = 20..=400;
@@ -46,7 +47,7 @@ pub fn declare_counters() {
     [SWITCHES, CANCELS, LATE_CHUNKS, LATE_TELLS].into_iter().for_each(counters::declare);
 }
 
-/// Begins no move after `end`, and returns when the last one has ended.
+/// Begins no resharding after `end`, and returns when the last one has ended.
 pub async fn grow_now_and_then(world: &World, points: &Points, end: Instant, seed: u64) {
     let mut random = StdRng::seed_from_u64(seed ^ 0x6404);
     let [mut for_tells, mut for_repeats] = [(); 2].map(|()| StdRng::from_rng(&mut random));
@@ -61,7 +62,7 @@ pub async fn grow_now_and_then(world: &World, points: &Points, end: Instant, see
                 present = wanted;
             }
         }
-        // The late tells of the last move are still to come.
+        // The late tells of the last resharding are still to come.
         sleep(Duration::from_millis(TELL_REPEATS * OPEN_MS.end())).await;
     };
     let keep_tells_in_progress = async {

@@ -30,12 +30,12 @@ mod load;
 mod loads;
 mod many;
 mod operator;
+mod overload;
 mod planned;
 mod points;
 mod replicas;
 mod requests;
 mod rollouts;
-mod rush;
 mod settings;
 mod singleton;
 mod split;
@@ -111,7 +111,7 @@ struct Args {
     /// Nodes that found the cluster [default: the seed chooses]
     #[arg(long)]
     nodes: Option<usize>,
-    /// Move to more shards in every world [default: the seed chooses]
+    /// Reshard the cluster in every world [default: the random seed chooses]
     #[arg(long)]
     grow: bool,
     /// Make only planned changes, and allow no failed request
@@ -267,7 +267,7 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     verdicts.abort();
     let (backups, wrong) = taken.check(&world, &history, &loads, seed).await;
     found.extend(wrong);
-    found.extend(rush::check(seed).await);
+    found.extend(overload::check(seed).await);
     found.extend(split::check(seed).await);
     found.extend(rollouts::check(&world, seed).await);
     (Summary { faults, backups, ..Summary::of(&history) }, found)

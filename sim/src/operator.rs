@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 /// The share of the worlds in which members change, of those with damaged replicas, and of those with holds.
 /// It is also the share of the worlds without damage in which builds change.
 const WORLDS_SHARE: f64 = 0.5;
-/// The share of the worlds without damage that move to more shards.
+/// The share of the worlds without damage that reshard their cluster.
 const GROWING_SHARE: f64 = 0.7;
 const PAUSE_MS: RangeInclusive<u64> = 1_000..=20_000;
 const HOLD_PAUSE_MS: RangeInclusive<u64> = 5_000..=90_000;
@@ -45,7 +45,7 @@ pub async fn operate(world: &Arc<World>, points: &Points, end: Instant, must_gro
     let [changes_members, damages, holds] = [(); 3].map(|()| random.random_bool(WORLDS_SHARE));
     let damages = damages && !must_grow;
     growth::declare_counters();
-    // Damage cancels a move, and damage just before the switch can be copied.
+    // Damage cancels a resharding, and damage just before the switch can be copied.
     let grows = !damages && random.random_bool(GROWING_SHARE) || must_grow;
     let moves = async {
         if grows {

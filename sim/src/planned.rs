@@ -1,4 +1,4 @@
-//! A world without faults, in which an operator restarts, adds and removes nodes, and moves to more shards.
+//! A world without faults, in which an operator restarts, adds and removes nodes, and reshards the cluster.
 //!
 //! Its rules are stricter than those of other worlds: no request fails, no attempt is lost, and no worker is idle beside
 //! a task that may run.

@@ -1,4 +1,4 @@
-//! Observes the product's named points: counts them, pauses tasks at them, and lets faults wait for them.
+//! Observes the product's named points: counts them, pauses Tokio tasks at them, and lets faults wait for them.
 
 use crate::counters;
 use parking_lot::Mutex;
@@ -14,7 +14,7 @@ const PAUSED_SHARE: f64 = 0.3;
 const READ_PAUSES: (f64, u64) = (0.02, 16_384);
 /// A read that pauses for longer counts as a slow disk.
 const SLOW_READ: Duration = Duration::from_millis(500);
-/// A move passes these points only a few times, so all worlds pause there: with this probability, and for so many
+/// A resharding passes these points only a few times, so all worlds pause there: with this probability, and for so many
 /// milliseconds. A late seal lets a parent send tells to sealed ones, or aborts the attempt. A late switch keeps all
 /// parents sealed.
 const MOVE_PAUSES: [(Point, f64, RangeInclusive<u64>); 2] =

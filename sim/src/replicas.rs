@@ -48,7 +48,7 @@ pub async fn watch_backlogs(world: Arc<World>, points: &Points) {
             backlogs.insert(slot, (began, now));
             now - began > BURST
         };
-        // openraft lets a former leader's purge, and the checkpoints after it, wait for that node's reads of its log.
+        // openraft lets a former leader's truncation, and the later checkpoints, wait for that node's reads of its log.
         if has_stalled && !points.had_slow_read_within(BURST) {
             let name = name(slot);
             return violation(format!("MINORITY-NEVER-STALLS: {name} has a fast disk, and its checkpoints wait"));

@@ -1,4 +1,5 @@
-//! Repeats requests between nodes, at once or after a step of a move, and loses the responses to requests that took effect.
+//! Repeats requests between nodes, at once or after a step of a resharding, and loses the responses to requests that
+//! took effect.
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -87,7 +88,7 @@ impl Requests {
     fn note(&self, from: NodeId, class: Class, request: &Bytes) {
         let has = |text: &[u8]| request.windows(text.len()).any(|part| part == text);
         let kind = match request.get(SERVICE_AT..) {
-            // A group of a move takes three bytes. The tag of a `Chunk` follows.
+            // The group of a new shard takes three bytes. The tag of a `Chunk` follows.
             Some([service, 251, _, _, 15, 2, ..]) if *service == Service::Shard as u8 => Late::Chunk,
             Some([service, ..]) if *service == Service::Command as u8 && has(b"notebook") && has(b"Take") => Late::Tell,
             _ => return,

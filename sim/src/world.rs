@@ -199,7 +199,7 @@ impl World {
         !slot.is_slow && slot.slow_at.is_none_or(|at| at.elapsed() >= time)
     }
 
-    /// True if the members are settled, and no move to more shards is under way.
+    /// True if the members are settled, and no resharding is under way.
     pub fn is_settled(&self) -> bool {
         self.are_members_settled() && !self.is_growing()
     }
@@ -209,7 +209,7 @@ impl World {
     }
 
     /// True if all members are ready and know each other, and every shard that serves is on the nodes that it should be
-    /// on. Like an operator, this leaves the new shards of a move to the nodes' readiness.
+    /// on. Like an operator, this leaves the new shards of a resharding to the nodes' readiness.
     pub fn are_members_settled(&self) -> bool {
         let (members, nodes, shards) = (self.members().len(), self.nodes(), usize::from(self.shards()));
         let is_settled = |Up { cluster, .. }: &Up| {

@@ -4,8 +4,8 @@
 //! std's `Instant`, `SystemTime` and hash keys. The executable's `clock_gettime` and `getrandom` override the C
 //! library's at link time, as in madsim. Before [`begin`], both forward to the kernel.
 //!
-//! Virtual time moves in one place only: when every task waits, tokio's paused clock jumps to the
-//! next timer, and [`follow`] copies the new time before any task runs.
+//! Virtual time moves in one place only: when every Tokio task waits, tokio's paused clock jumps to the
+//! next timer, and [`follow`] copies the new time before any of them runs.
 
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::{

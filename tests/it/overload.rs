@@ -1,4 +1,4 @@
-//! A program's own entities in a rush.
+//! A program's own entities under overload.
 
 use futures::future::join_all;
 use quorate::{

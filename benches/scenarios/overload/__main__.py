@@ -15,8 +15,8 @@ from pathlib import Path
 
 from harness.processes import output
 from scenarios.overload import report
-from scenarios.overload.figures import Rush
-from scenarios.overload.measure import LOADS, Plan, capacity, rush
+from scenarios.overload.figures import Overload
+from scenarios.overload.measure import LOADS, Plan, capacity, overload
 from support import ROOT
 from support.venvs import environment
 
@@ -29,19 +29,19 @@ def main() -> None:
 
 
 def offer(plan: Plan, args: argparse.Namespace) -> bool:
-    """Stores the figures after each rush, so that a failure loses none."""
+    """Stores the figures after each overload, so that a failure loses none."""
     args.folder.mkdir(parents=True, exist_ok=True)
     stored = args.folder / "figures.json"
-    rushes: list[Rush] = []
+    overloads: list[Overload] = []
     for load in args.only:
         highest = capacity(plan, load)
         print(f"{load}: capacity {highest}", flush=True)
         for factor in args.factors:
-            rushes.append(rush(plan, load, highest, factor))
-            print(report.summary(rushes[-1]), flush=True)
-            stored.write_text(json.dumps([asdict(one) for one in rushes], indent=1) + "\n")
-    goals = report.goals(rushes, plan.memory_max_mib)
-    text = f"{report.table(rushes)}\n{report.goals_table(goals)}"
+            overloads.append(overload(plan, load, highest, factor))
+            print(report.summary(overloads[-1]), flush=True)
+            stored.write_text(json.dumps([asdict(one) for one in overloads], indent=1) + "\n")
+    goals = report.goals(overloads, plan.memory_max_mib)
+    text = f"{report.table(overloads)}\n{report.goals_table(goals)}"
     (args.folder / "table.md").write_text(text)
     print(f"\n{text}", end="", flush=True)
     # One factor gives no curve.
@@ -82,8 +82,8 @@ def arguments() -> argparse.Namespace:
     add("--generator", type=Path, metavar="BINARY", help="runs quorate bench, if --binary is too old for that")
     add("--only", type=lambda text: text.split(","), default="orders,tasks,documents", help=f"of: {','.join(LOADS)}")
     add("--factors", type=numbers, default="0.5,1,1.3,2,5", help="multiples of the capacity; default: %(default)s")
-    add("--seconds", type=int, default=12, help="length of a rush, or of a round of --before; default: %(default)s")
-    add("--kill", action="store_true", help="kill the busiest node in the middle of each rush")
+    add("--seconds", type=int, default=12, help="of an overload, or of a round of --before; default: %(default)s")
+    add("--kill", action="store_true", help="kill the busiest node in the middle of each overload")
     add("--before", type=Path, metavar="BINARY", help="only compare the highest rates of this build and of --binary")
     add("--rounds", type=int, default=3, help="of --before; default: %(default)s")
     add("--memory-max", type=int, metavar="MIB", help="set node.memory_max, and judge the peak memory against it")
@@ -102,7 +102,7 @@ def arguments() -> argparse.Namespace:
     if args.memory_max is not None and args.memory_max < 256:
         parser.error("--memory-max must be at least 256")
     if args.before and args.kill:
-        parser.error("--before measures no rush, so it takes no --kill")
+        parser.error("--before measures no overload, so it takes no --kill")
     args.binary = args.binary.resolve()
     args.generator = args.generator and args.generator.resolve()
     args.before = args.before and args.before.resolve()

@@ -8,21 +8,21 @@ from pathlib import Path
 from typing import Any
 
 from peers.chart import GREEN, RED, plt, save
-from scenarios.overload.figures import Answers, Goodput, Rush, share_of_best
+from scenarios.overload.figures import Answers, Goodput, Overload, share_of_best
 
 COLORS = [GREEN, RED, "#3b6bb5", "#8a8a8a"]
 
 
-def draw(rushes: list[Rush], path: Path) -> None:
-    panels: dict[str, Callable[[Rush], float]] = {
-        "Successes per processor second,\nagainst the best": lambda one: share_of_best(one, rushes),
+def draw(overloads: list[Overload], path: Path) -> None:
+    panels: dict[str, Callable[[Overload], float]] = {
+        "Successes per processor second,\nagainst the best": lambda one: share_of_best(one, overloads),
         "Refused requests, %": lambda one: 100 * one.answers.share(one.answers.refused),
         "Admitted requests,\n99th percentile in seconds": lambda one: one.answers.admitted_p99_s or math.nan,
     }
     figure, all_axes = plt.subplots(1, len(panels), figsize=(10.8, 3.2))
     for axes, (title, value) in zip(all_axes, panels.items(), strict=True):
-        for load, color in zip(dict.fromkeys(one.load for one in rushes), COLORS, strict=False):
-            points = [(offered(one), value(one)) for one in rushes if one.load == load]
+        for load, color in zip(dict.fromkeys(one.load for one in overloads), COLORS, strict=False):
+            points = [(offered(one), value(one)) for one in overloads if one.load == load]
             axes.plot(*zip(*sorted(points), strict=True), color=color, marker="o", markersize=4, label=load)
         axes.set_title(title, fontsize=10)
         axes.set_xlabel("offered load, times the capacity", fontsize=9)
@@ -33,13 +33,13 @@ def draw(rushes: list[Rush], path: Path) -> None:
     save(figure, path)
 
 
-def offered(rush: Rush) -> float:
-    return float(rush.offered_per_second / rush.capacity.per_second)
+def offered(overload: Overload) -> float:
+    return float(overload.offered_per_second / overload.capacity.per_second)
 
 
-def parse(stored: dict[str, Any]) -> Rush:
+def parse(stored: dict[str, Any]) -> Overload:
     goodputs = {name: Goodput(**stored[name]) for name in ("capacity", "goodput")}
-    return Rush(**stored | goodputs | {"answers": Answers(**stored["answers"])})
+    return Overload(**stored | goodputs | {"answers": Answers(**stored["answers"])})
 
 
 if __name__ == "__main__":

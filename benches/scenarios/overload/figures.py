@@ -1,4 +1,4 @@
-"""Computes the figures of a rush from its trace."""
+"""Computes the figures of an overload from its trace."""
 
 import math
 from collections import Counter
@@ -60,7 +60,7 @@ class Goodput:
 
 @dataclass(frozen=True)
 class Answers:
-    """The outcomes of the requests that were due in a rush, without those that a failover affected."""
+    """The outcomes of the requests that were due in an overload, without those that a failover affected."""
 
     sent: int
     refused: int
@@ -89,7 +89,7 @@ class Answers:
 
 
 @dataclass(frozen=True)
-class Rush:
+class Overload:
     load: str
     factor: float
     capacity: Goodput
@@ -110,20 +110,21 @@ class Rush:
         return f"{self.load} × {self.factor:g}"
 
 
-def share_of_best(rush: Rush, rushes: list[Rush]) -> float:
-    """Compares the successes per processor second with the highest of that load, in the closed loop or in any rush."""
-    best = max(rush.capacity.per_cpu_second, *(one.goodput.per_cpu_second for one in rushes if one.load == rush.load))
-    return rush.goodput.per_cpu_second / best
+def share_of_best(overload: Overload, overloads: list[Overload]) -> float:
+    """Compares the successes per processor second with the highest that any measurement of that load has seen."""
+    rates = [one.goodput.per_cpu_second for one in overloads if one.load == overload.load]
+    best = max(overload.capacity.per_cpu_second, *rates)
+    return overload.goodput.per_cpu_second / best
 
 
-def recovery_s(requests: list[Request], rush_end: float, calm_seconds: float) -> float | None:
-    """The time from the end of the rush until the cluster is normal, and stays so for at least a second."""
+def recovery_s(requests: list[Request], overload_end: float, calm_seconds: float) -> float | None:
+    """The time from the end of the overload until the cluster is normal, and stays so for at least a second."""
     periods: dict[int, list[bool]] = {}
     for one in requests:
         # A request that the generator dropped by its own fault says nothing about the cluster.
-        if one.due >= rush_end and not one.error.endswith("generator was late"):
+        if one.due >= overload_end and not one.error.endswith("generator was late"):
             is_normal = one.outcome == "success" and one.latency_s < NORMAL_LATENCY_S
-            periods.setdefault(int((one.due - rush_end) / NORMAL_PERIOD_S), []).append(is_normal)
+            periods.setdefault(int((one.due - overload_end) / NORMAL_PERIOD_S), []).append(is_normal)
     abnormal = [number for number, results in periods.items() if sum(results) < NORMAL_SHARE * len(results)]
     seconds = (max(abnormal, default=-1) + 1) * NORMAL_PERIOD_S
     return seconds if periods and seconds <= calm_seconds - 1 else None

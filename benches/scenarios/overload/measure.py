@@ -1,4 +1,4 @@
-"""Runs one closed loop or one rush, each on three new nodes."""
+"""Runs one closed loop or one overload, each on three new nodes."""
 
 import os
 import time
@@ -13,7 +13,7 @@ from urllib.request import ProxyHandler, build_opener
 from harness.nodes import Nodes, ready_nodes
 from harness.waiting import wait_until
 from scenarios.overload import figures, trace
-from scenarios.overload.figures import Answers, Failover, Goodput, Period, Reading, Rush
+from scenarios.overload.figures import Answers, Failover, Goodput, Overload, Period, Reading
 from scenarios.scale.usage import cpu_seconds, total
 from support.cost import peak_memory_mib
 
@@ -29,7 +29,7 @@ CONNECTIONS_MAX = 3000
 WAIT_SECONDS = 10
 WARMUP_SECONDS = 1
 CAPACITY_SECONDS = 4
-# The load before and after a rush, as a share of the capacity.
+# The load before and after an overload, as a share of the capacity.
 CALM_SHARE = 0.25
 CALM_SECONDS = 4
 
@@ -147,7 +147,7 @@ def capacity(plan: Plan, load: str, seconds: int = CAPACITY_SECONDS) -> Goodput:
         return goodput
 
 
-def rush(plan: Plan, load: str, highest: Goodput, factor: float) -> Rush:
+def overload(plan: Plan, load: str, highest: Goodput, factor: float) -> Overload:
     calm = max(1, round(highest.per_second * CALM_SHARE))
     rate = max(1, round(highest.per_second * factor))
     arrivals = f"{calm}:{WARMUP_SECONDS}s,{rate}:{plan.seconds}s,{calm}:{CALM_SECONDS}s"
@@ -170,7 +170,7 @@ def rush(plan: Plan, load: str, highest: Goodput, factor: float) -> Rush:
     due = [one for one in traced.requests if begin <= one.due < end]
     # The generator probes a killed node until the end, and those requests say nothing about the others.
     others = [one for one in traced.requests if not (failover and one.node == failover.node)]
-    return Rush(
+    return Overload(
         load=load,
         factor=factor,
         capacity=highest,
@@ -188,7 +188,7 @@ def rush(plan: Plan, load: str, highest: Goodput, factor: float) -> Rush:
 
 
 def watch(cluster: Cluster, begin: float) -> tuple[list[Period], Failover | None, set[int]]:
-    """Waits for the end of the rush. Returns its periods without the failover, and the shards of the killed node."""
+    """Waits until the overload ends. Returns its periods without the failover, and the shards of the killed node."""
     end = begin + cluster.plan.seconds
     first = cluster.reading_at(begin)
     if not cluster.plan.kills:

@@ -3,13 +3,13 @@
 from collections.abc import Callable
 from typing import NamedTuple
 
-from scenarios.overload.figures import Rush, share_of_best
+from scenarios.overload.figures import Overload, share_of_best
 
 RATE_RATIO_MIN = 0.95
-# A rush that offered less than this share of its plan does not show that a goal is met.
+# An overload that offered less than this share of its plan does not show that a goal is met.
 OFFERED_SHARE_MIN = 0.9
 COLUMNS = [
-    "rush",
+    "overload",
     "offered/s",
     "× capacity",
     "successes/s",
@@ -28,12 +28,12 @@ COLUMNS = [
 class Goal(NamedTuple):
     text: str
     judged: int
-    # The names of the rushes that missed it.
+    # The names of the overloads that missed it.
     missed: list[str]
 
 
-def goals(rushes: list[Rush], memory_max_mib: int | None) -> list[Goal]:
-    def goal(text: str, is_met: Callable[[Rush], bool], among: list[Rush] = rushes) -> Goal:
+def goals(overloads: list[Overload], memory_max_mib: int | None) -> list[Goal]:
+    def goal(text: str, is_met: Callable[[Overload], bool], among: list[Overload] = overloads) -> Goal:
         return Goal(text, len(among), [one.name for one in among if not is_met(one)])
 
     return [
@@ -43,13 +43,13 @@ def goals(rushes: list[Rush], memory_max_mib: int | None) -> list[Goal]:
         ),
         goal(
             "0.8 of the best, up to twice the capacity",
-            lambda one: share_of_best(one, rushes) >= 0.8,
-            [one for one in rushes if one.factor <= 2],
+            lambda one: share_of_best(one, overloads) >= 0.8,
+            [one for one in overloads if one.factor <= 2],
         ),
         goal(
             "0.6 of the best, up to five times the capacity",
-            lambda one: share_of_best(one, rushes) >= 0.6,
-            [one for one in rushes if 2 < one.factor <= 5],
+            lambda one: share_of_best(one, overloads) >= 0.6,
+            [one for one in overloads if 2 < one.factor <= 5],
         ),
         goal("under 0.1 % unknown outcomes", lambda one: one.answers.share(one.answers.unknown) < 0.001),
         goal(
@@ -60,13 +60,13 @@ def goals(rushes: list[Rush], memory_max_mib: int | None) -> list[Goal]:
         goal(
             "memory within `node.memory_max`, if --memory-max sets it",
             lambda one: one.memory_mib <= (memory_max_mib or 0),
-            rushes if memory_max_mib else [],
+            overloads if memory_max_mib else [],
         ),
         goal("no election", lambda one: one.elections == 0),
         goal(
             "no task loses an attempt",
             lambda one: "repeated attempt" not in one.worker_errors,
-            [one for one in rushes if one.load == "tasks" and one.failover_s is None],
+            [one for one in overloads if one.load == "tasks" and one.failover_s is None],
         ),
     ]
 
@@ -80,39 +80,39 @@ def goals_table(judged: list[Goal]) -> str:
     return markdown(["goal", "result"], [[goal.text, verdict(goal)] for goal in judged])
 
 
-def table(rushes: list[Rush]) -> str:
-    return markdown(COLUMNS, [row(one, share_of_best(one, rushes)) for one in rushes])
+def table(overloads: list[Overload]) -> str:
+    return markdown(COLUMNS, [row(one, share_of_best(one, overloads)) for one in overloads])
 
 
-def summary(rush: Rush) -> str:
-    lines = [f"{rush.name}: offered {rush.offered_per_second:,.0f}/s; succeeded {rush.goodput}"]
-    if rush.answers.errors:
-        lines.append(f"errors: {counts(rush.answers.errors)}")
-    if rush.answers.late:
-        lines.append(f"the generator sent {rush.answers.share(rush.answers.late):.1%} of the requests late")
-    if rush.worker_errors:
-        lines.append(f"errors of workers: {counts(rush.worker_errors)}")
-    if rush.failover_s is not None:
-        lines.append(f"failover of {rush.failover_s:.2f} s, counted apart: {counts(rush.failover_outcomes)}")
+def summary(overload: Overload) -> str:
+    lines = [f"{overload.name}: offered {overload.offered_per_second:,.0f}/s; succeeded {overload.goodput}"]
+    if overload.answers.errors:
+        lines.append(f"errors: {counts(overload.answers.errors)}")
+    if overload.answers.late:
+        lines.append(f"the generator sent {overload.answers.share(overload.answers.late):.1%} of the requests late")
+    if overload.worker_errors:
+        lines.append(f"errors of workers: {counts(overload.worker_errors)}")
+    if overload.failover_s is not None:
+        lines.append(f"failover of {overload.failover_s:.2f} s, counted apart: {counts(overload.failover_outcomes)}")
     return "\n    ".join(lines)
 
 
-def row(rush: Rush, share: float) -> list[str]:
-    answers = rush.answers
+def row(overload: Overload, share: float) -> list[str]:
+    answers = overload.answers
     return [
-        rush.name,
-        f"{rush.offered_per_second:,.0f}",
-        f"{rush.offered_per_second / rush.capacity.per_second:.2f}",
-        f"{rush.goodput.per_second:,.0f}",
+        overload.name,
+        f"{overload.offered_per_second:,.0f}",
+        f"{overload.offered_per_second / overload.capacity.per_second:.2f}",
+        f"{overload.goodput.per_second:,.0f}",
         f"{share:.2f}",
         f"{answers.share(answers.refused):.1%}",
         f"{answers.share(answers.unknown):.2%}",
         milliseconds(answers.admitted_p99_s),
         milliseconds(answers.refused_p99_s),
-        "not seen" if rush.recovery_s is None else f"{rush.recovery_s:.2f} s",
-        f"{rush.memory_mib:.0f} MiB",
-        str(rush.elections),
-        str(rush.owner_changes),
+        "not seen" if overload.recovery_s is None else f"{overload.recovery_s:.2f} s",
+        f"{overload.memory_mib:.0f} MiB",
+        str(overload.elections),
+        str(overload.owner_changes),
     ]
 
 

@@ -3,7 +3,7 @@
     cargo build --release && benches/run size [--orders 2000000] [--megabytes 2000] [--binary target/release/quorate]
 
 Each size gets three new nodes. They store the documents and the orders, replace a node, overwrite the documents, rest,
-take a backup, and move to twice the shards. Three more nodes then restore the backup. A step that fails does not end
+take a backup, and double their shards. Three more nodes then restore the backup. A step that fails does not end
 the run. The script fails if a goal is missed. It needs Linux, and about 35 GB on a disk in --folder. It deletes its
 data, also after a failure or Ctrl-C."""
 

@@ -22,7 +22,7 @@ const PURGED: &str = "Zq7-purged";
 const PAUSE_MS: RangeInclusive<u64> = 0..=30_000;
 /// A world does not wait for a later purge.
 const PURGE_AFTER_MAX: Duration = Duration::from_secs(60);
-/// A backup that has broken off keeps the old shards of a move for this long.
+/// A backup that has broken off keeps the old shards of a resharding for this long.
 const BROKEN_BACKUP: Duration = Duration::from_secs(60);
 const DISK_POLL: Duration = Duration::from_secs(4);
 

@@ -1,7 +1,7 @@
 //! Follows the feed of documents and runs through the faults, at a random node for each page.
 //!
 //! There are two consumers. One begins at the oldest change, and must get every acknowledged write, in order and once.
-//! The other begins with a snapshot at a random time. Both must end with an exact copy, also across moves to more shards.
+//! The other begins with a snapshot at a random time. Both must end with an exact copy, also across a resharding.
 
 use super::client::{Client, Written, difference, items, text};
 use crate::{counters, world::until};

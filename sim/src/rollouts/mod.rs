@@ -47,7 +47,7 @@ const DELAY: Duration = Duration::from_millis(300);
 /// The time between two steps of the operator. It is longer than the lag of `way_back_open`.
 const STEP: Duration = Duration::from_secs(3);
 /// The time in which a node starts, a healed cluster settles, or the tells and timers arrive.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const ENDS_WITHIN: Duration = Duration::from_secs(900);
 
@@ -159,7 +159,7 @@ impl Rollout {
         let world = &self.world;
         world.deploy(machine, build);
         let is_ready = || world.node(machine).is_some_and(|up| up.is_in_balancer());
-        if !until(PATIENCE, || is_ready() || world.refusal(machine).is_some()).await {
+        if !until(TIMEOUT, || is_ready() || world.refusal(machine).is_some()).await {
             return Err(format!("{} does not start with build {build}", name(machine)));
         }
         let Some(refusal) = world.refusal(machine) else {
@@ -182,7 +182,7 @@ impl Rollout {
     }
 
     async fn settle(&self) -> Result<(), String> {
-        let is_settled = until(PATIENCE, || self.world.is_settled()).await;
+        let is_settled = until(TIMEOUT, || self.world.is_settled()).await;
         if is_settled { Ok(()) } else { Err("the cluster does not settle".to_owned()) }
     }
 
@@ -336,7 +336,7 @@ impl Sent {
 
 /// Repeats an attempt until it succeeds, or returns its last error.
 async fn patiently<T>(attempt: impl AsyncFn() -> Result<T, String>) -> Result<T, String> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let result = attempt().await;
         if result.is_ok() || Instant::now() >= deadline {

@@ -1,4 +1,4 @@
-//! A rush over HTTP. Small log entries and long round trips limit the cluster, and not the speed of the machine.
+//! Overload over HTTP. Small log entries and long round trips limit the cluster, and not the speed of the machine.
 
 use super::{Shop, order};
 use futures::future::join_all;
@@ -50,7 +50,7 @@ async fn flooded_queue_is_refused_while_workers_and_the_checkout_go_on() {
         statuses
     };
     let others = async {
-        tokio::time::timeout(Duration::from_secs(60), has_refused.cancelled()).await.expect("a rush begins");
+        tokio::time::timeout(Duration::from_secs(60), has_refused.cancelled()).await.expect("an overload begins");
         let placed = shop.send("POST", "/v1/orders").key("k").json(&order("tea", 1)).await_answer().await;
         let leased = shop.send("POST", "/v1/queues/mail/lease").json(&json!({"wait": "10s"})).await_answer().await;
         let ready = shop.get("/readyz").await_answer().await;

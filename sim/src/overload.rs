@@ -1,13 +1,13 @@
 //! Sends one node far more writes than its cluster can commit, and checks the refusals.
 //!
 //! ```text
-//! lease tasks ─▶ rush, beside completions and an operator's requests ─▶ pause ─▶ a burst ─▶ list the documents
+//! lease tasks ─▶ overload, with completions and an operator's requests ─▶ pause ─▶ a burst ─▶ list the documents
 //! ```
 //!
-//! The rush runs at the end of a world, so it changes nothing that happens before. It has a cluster of its own, whose
-//! capacity is known: one shard commits [`PACK_COUNT`] writes in each [`ROUND_TRIP`], or 400 in a second. A node admits
-//! about 340 requests at a time, and refuses when further ones have waited for 200 ms. With 1,000 arrivals in a second,
-//! that happens after about half of the rush.
+//! The overload comes at the end of a world, so it changes nothing that happens before. It has a cluster of its own,
+//! whose capacity is known: one shard commits [`PACK_COUNT`] writes in each [`ROUND_TRIP`], or 400 in a second. A node
+//! admits about 340 requests at a time, and refuses when further ones have waited for 200 ms. With 1,000 arrivals in a
+//! second, that happens after about half of the overload.
 
 use crate::{
     FOUNDED_WITHIN,
@@ -31,7 +31,7 @@ const PACK_COUNT: usize = 16;
 const ROUND_TRIP: Duration = Duration::from_millis(40);
 const WRITES: u32 = 2_000;
 const WRITE_INTERVAL: Duration = Duration::from_millis(1);
-/// A worker completes this many tasks during the rush, one in each interval.
+/// A worker completes this many tasks during the overload, one in each interval.
 const TASKS: u32 = 10;
 const TASK_INTERVAL: Duration = Duration::from_millis(200);
 const CRASH_AT: Duration = Duration::from_millis(1_500);
@@ -42,11 +42,11 @@ const BURST: u32 = 50;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const ENDS_WITHIN: Duration = Duration::from_secs(120);
 
-const SERVED: &str = "rush: a write is served";
-const REFUSED: &str = "rush: a write gets 429";
-const CRASHED: &str = "rush: a node crashes";
+const SERVED: &str = "overload: a write is served";
+const REFUSED: &str = "overload: a write gets 429";
+const CRASHED: &str = "overload: a node crashes";
 
-/// Returns the violations. One world in ten has a rush.
+/// Returns the violations. One world in ten has an overload.
 pub async fn check(seed: u64) -> Vec<String> {
     for counter in [SERVED, REFUSED, CRASHED] {
         counters::declare(counter);
@@ -56,12 +56,12 @@ pub async fn check(seed: u64) -> Vec<String> {
     }
     let world = World::start(settings(), seed);
     let _distance = world.impose(Condition::RoundTrip(ROUND_TRIP));
-    // The first machine receives the requests. In every second rush, one of the others crashes.
+    // The first machine receives the requests. In every second overload, one of the others crashes.
     let crashing = (seed % 20 == 11).then_some(if seed % 40 == 11 { 1 } else { 2 });
     match timeout(ENDS_WITHIN, Box::pin(run(&world, crashing))).await {
         Ok(Ok(())) => Vec::new(),
-        Ok(Err(problem)) => vec![format!("RUSH: {problem}")],
-        Err(_) => vec![format!("RUSH: no end within {ENDS_WITHIN:?}")],
+        Ok(Err(problem)) => vec![format!("OVERLOAD: {problem}")],
+        Err(_) => vec![format!("OVERLOAD: no end within {ENDS_WITHIN:?}")],
     }
 }
 
@@ -78,7 +78,7 @@ fn settings() -> Settings {
 async fn run(world: &Arc<World>, crashing: Option<usize>) -> Result<(), String> {
     settle(world).await?;
     let tasks = lease_tasks(world).await?;
-    tracing::info!(?crashing, "a rush begins");
+    tracing::info!(?crashing, "an overload begins");
     let writes = join_all((0..WRITES).map(|number| write(world, number, WRITE_INTERVAL * number)));
     let completions = (1..=TASKS).zip(&tasks).map(|(number, task)| complete(world, task, TASK_INTERVAL * number));
     let (mut responses, completed, ()) = tokio::join!(writes, join_all(completions), crash(world, crashing));
@@ -87,10 +87,10 @@ async fn run(world: &Arc<World>, crashing: Option<usize>) -> Result<(), String> 
     sleep(RECOVERED_WITHIN).await;
     let burst = join_all((WRITES..WRITES + BURST).map(|number| write(world, number, Duration::ZERO))).await;
     if let Some(refused) = burst.iter().find(|response| response.status == 429) {
-        return Err(format!("a write is refused after the rush: {}", refused.text()));
+        return Err(format!("a write is refused after the overload: {}", refused.text()));
     }
     if !burst.iter().any(Response::is_success) {
-        return Err("no write is served after the rush".to_owned());
+        return Err("no write is served after the overload".to_owned());
     }
     responses.extend(burst);
     let stored = stored_ids(world).await?;
@@ -107,10 +107,10 @@ async fn settle(world: &World) -> Result<(), String> {
 
 async fn lease_tasks(world: &Arc<World>) -> Result<Vec<Value>, String> {
     for number in 0..TASKS {
-        let task = json!({"queue": "rush", "payload": number});
+        let task = json!({"queue": "busy", "payload": number});
         send_until_served(world, &Request::post("/v1/tasks", format!("enqueue-{number}"), &task)).await?;
     }
-    let lease = Request::post("/v1/queues/rush/lease", "lease", &json!({"max": TASKS, "lease": "60s"}));
+    let lease = Request::post("/v1/queues/busy/lease", "lease", &json!({"max": TASKS, "lease": "60s"}));
     let leased = send_until_served(world, &lease).await?;
     match leased["tasks"].as_array() {
         Some(tasks) if !tasks.is_empty() => Ok(tasks.clone()),
@@ -121,7 +121,7 @@ async fn lease_tasks(world: &Arc<World>) -> Result<Vec<Value>, String> {
 /// Writes a new document, and does not repeat the request.
 async fn write(world: &Arc<World>, number: u32, after: Duration) -> Response {
     sleep(after).await;
-    send(world, &Request::put(format!("/v1/documents/rush/{number}"), &json!({"number": number}))).await
+    send(world, &Request::put(format!("/v1/documents/busy/{number}"), &json!({"number": number}))).await
 }
 
 /// Sends the requests that admission must not refuse: one of an operator, and one of a worker.
@@ -147,7 +147,7 @@ async fn stored_ids(world: &Arc<World>) -> Result<BTreeSet<String>, String> {
     let mut ids = BTreeSet::new();
     let mut next = String::new();
     loop {
-        let page = send_until_served(world, &Request::get(format!("/v1/documents/rush?limit=100{next}"))).await?;
+        let page = send_until_served(world, &Request::get(format!("/v1/documents/busy?limit=100{next}"))).await?;
         for entry in page["data"].as_array().into_iter().flatten() {
             let id = entry["id"].as_str().unwrap_or_default();
             next = format!("&starting_after={id}");
@@ -175,7 +175,7 @@ fn judge(number: usize, response: &Response, is_stored: bool) -> Result<(), Stri
             return Ok(());
         }
         503 | 504 => return Ok(()),
-        _ => "no rush explains that",
+        _ => "no overload explains that",
     };
     Err(format!("write {number} gets {status}, and {problem}: {}", response.text()))
 }

@@ -97,7 +97,7 @@ struct Shelf {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn of_200_checkouts_of_50_in_stock_exactly_50_are_confirmed_while_owners_are_killed() {
-    rush(&[Shelf { sku: "last", on_hand: WINNERS as u64 }], |_| vec!["last"]).await;
+    race(&[Shelf { sku: "last", on_hand: WINNERS as u64 }], |_| vec!["last"]).await;
 }
 
 /// Ten get the first SKU and must give it back, because the second is gone.
@@ -105,11 +105,11 @@ async fn of_200_checkouts_of_50_in_stock_exactly_50_are_confirmed_while_owners_a
 async fn of_200_orders_over_two_skus_in_opposing_lines_exactly_50_are_confirmed_while_owners_are_killed() {
     let shelves =
         [Shelf { sku: "cup", on_hand: WINNERS as u64 + 10 }, Shelf { sku: "saucer", on_hand: WINNERS as u64 }];
-    rush(&shelves, |number| if number.is_multiple_of(2) { vec!["cup", "saucer"] } else { vec!["saucer", "cup"] }).await;
+    race(&shelves, |number| if number.is_multiple_of(2) { vec!["cup", "saucer"] } else { vec!["saucer", "cup"] }).await;
 }
 
 /// The last of `shelves` is the contested SKU.
-async fn rush(shelves: &[Shelf], lines: fn(usize) -> Vec<&'static str>) {
+async fn race(shelves: &[Shelf], lines: fn(usize) -> Vec<&'static str>) {
     let _turn = shared_turn().await;
     let turnstile = Arc::new(Turnstile::default());
     let gate = turnstile.clone();
@@ -185,7 +185,7 @@ impl Sale {
             customers.spawn(async move {
                 let request = order(number, &lines(number));
                 door.wait().await;
-                let answer = customer.carry_through("/v1/orders", &format!("rush-{number}"), &request).await;
+                let answer = customer.carry_through("/v1/orders", &format!("race-{number}"), &request).await;
                 assert_eq!(answer.status, 201, "{}", answer.text());
                 ended.fetch_add(1, Ordering::Relaxed);
                 answer.json()
