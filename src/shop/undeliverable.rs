@@ -1,7 +1,8 @@
 //! Makes a dead letter of a tell from `on_order` whose id is invalid.
 //!
 //! Such an id often comes from the client, as a `customer_id` with a space does. The runtime would refuse the order's whole
-//! decision, although its card may be charged.
+//! decision, although its card may be charged. The letter is that of a job that fails, because an operator's retry
+//! of an `Effect::dead_letter` would need the same handler.
 
 use super::Order;
 use crate::cluster::{Builder, Tap, Tapped, TaskError};

@@ -58,6 +58,17 @@ impl OrderExportParams {
 }
 
 /// Export orders as a table, newest first: CSV with the most important columns, or whole orders as JSON Lines.
+///
+/// The columns are `id`, `number`, `created_at`, `status`, `payment_status`, `fulfillment_status`, `customer_id`,
+/// `email`, `currency`, `subtotal`, `total`, `refunded`, `items`, both addresses from `shipping_name` to
+/// `billing_phone`, `tax`, `shipping`, `discount`, `tax_included`, `amount_due`, `payment`, `reservation`,
+/// `amount_paid`, `amount_credited`, `amount_lost` and `amount_owed`. Each amount has a second column that ends in
+/// `_major`, with the currency's decimals.
+///
+/// With `rows=lines`, the columns are `order_id`, those from `number` to `currency`, `line`, `sku`, `name`, `quantity`,
+/// `unit_price`, `amount`, `stocked`, `shipped`, `returned`, `cancelled`, `left_to_ship`, the shipping address,
+/// `unit_price_major` and `amount_major`. Tax, shipping, discounts and payments are left out, so no sum counts them
+/// twice. All unshipped units of a cancelled, rejected or expired order count as `cancelled`.
 #[utoipa::path(
     get, operation_id = "export_orders", path = "/v1/orders/export", tag = "orders",
     params(OrderFilters, WorkFilters, ExportParams, OrderExportParams, ConsistencyParam),

@@ -36,7 +36,7 @@ use tower::ServiceExt;
 const REQUESTS_MAX: usize = 4;
 /// A byte that does not occur in text.
 const BETWEEN: u8 = 0xff;
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// Number of inputs that one cluster serves. It keeps all its data in memory.
 const INPUTS_PER_CLUSTER: u32 = 2_000;
 
@@ -149,7 +149,7 @@ impl Shop {
         let options = quorate_http::Options { prefer_wait_max: Duration::from_millis(20), ..Default::default() };
         let (cluster, router) = runtime.block_on(async {
             let cluster = builder.start().await.expect("a cluster in memory starts");
-            cluster.ready(PATIENCE).await.expect("it gets ready");
+            cluster.ready(TIMEOUT).await.expect("it gets ready");
             // With this, no change of an endpoint waits until this node knows it.
             let seen = Seen { node: "node-1".into(), version: u64::MAX };
             cluster.entity::<Copies>(ALL).ask(seen).await.expect("the first command");
@@ -176,7 +176,7 @@ impl Shop {
     fn answer(&self, sent: &Sent) -> Answer {
         let (method, uri) = (&sent.head.method, &sent.head.uri);
         let answer =
-            self.runtime.block_on(async { tokio::time::timeout(PATIENCE, ask(&self.router, sent.again())).await });
+            self.runtime.block_on(async { tokio::time::timeout(TIMEOUT, ask(&self.router, sent.again())).await });
         let answer = answer.unwrap_or_else(|_| panic!("{method} {uri}: no answer"));
         answer.check(method).unwrap_or_else(|wrong| {
             let text = String::from_utf8_lossy(&answer.body);

@@ -4,7 +4,7 @@
 //! ```text
 //!   order ─▶ asks stock(a), stock(b), … at once ─▶ order
 //!     │
-//!     └────▶ payment ─▶ task "payment-gateway" ─▶ payment ─▶ order
+//!     └────▶ payment ─▶ job "payment-gateway" ─▶ payment ─▶ order
 //! ```
 //!
 //! | module | contents |

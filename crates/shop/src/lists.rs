@@ -44,7 +44,10 @@ pub struct WorkFilters {
     /// `due`: only confirmed orders that are paid outside the gateway, and not in full yet.
     #[param(inline)]
     payment_status: Option<PaymentFilter>,
-    /// `true`: only orders with units that should leave now. `false`: only the others.
+    /// `true`: only orders with units that should leave now. `false`: only the others. An order is to ship from its
+    /// confirmation until its last unit is shipped or cancelled, even if its invoice is unpaid or a refund needs
+    /// attention. It is not to ship while a dispute holds it. Neither is it after a full refund or credit, unless its
+    /// remaining units were free or staff have acknowledged a refund at the gateway.
     to_ship: Option<bool>,
 }
 
@@ -72,6 +75,10 @@ impl WorkFilters {
 ///
 /// A page with several filters ends early if its time is up. If it has no order by then, the response is 429, and the
 /// problem's member `starting_after` has the value with which the search continues.
+///
+/// Each filter but `to_ship=false` uses an index, and several filters together cost as much as the one with the fewest
+/// orders. An order's number comes from the first ten characters after `ord_`. If your program chooses ids with 26
+/// characters there, let the first ten differ: a search for a number fails if more than 256 ids share it in one shard.
 #[utoipa::path(
     get, operation_id = "list_orders", path = "/v1/orders", tag = "orders",
     params(OrderFilters, WorkFilters, PageParams, ConsistencyParam),
@@ -307,6 +314,9 @@ async fn by_status<E: Shown>(
 }
 
 /// List stock, sorted by SKU. Filters apply to all SKUs.
+///
+/// `available_max` up to 1,000 and a `search` of at least 3 characters use an index. Other values read all SKUs, and so
+/// does any filter during an upgrade from 0.1.5.
 #[utoipa::path(
     get, operation_id = "list_stock", path = "/v1/inventory", tag = "inventory",
     params(StockFilters, PageParams, ConsistencyParam),

@@ -186,7 +186,7 @@ impl State {
                 Ok(answer)
             }
             Fault::Late(after) => {
-                // In a task of its own: this future ends when the client goes away.
+                // In a Tokio task of its own: this future ends when the client goes away.
                 tokio::spawn(async move {
                     tokio::time::sleep(after).await;
                     self.carry_out(&request);

@@ -13,6 +13,12 @@
 //! | `pm_card_3ds` | requires the customer to confirm; the next query finds the payment confirmed |
 //! | `ctoken_ok`, `ctoken_declined`, … | a confirmation token that behaves like the card of that name |
 //! | anything else | declines the authorization: `unknown_payment_method` |
+//!
+//! The sandbox has no state. State in a process would be lost when the process dies, and state in an entity would make
+//! the gateway a part of the system under test.
+//!
+//! A payment is the sandbox's if it has the reference that the sandbox derives from its id. An order has no reference,
+//! so it counts as the sandbox's if one of these cards has paid it. That needs no stored form.
 
 use super::messages::{GatewayRequest, GatewayResponse, NextAction, Operation, key, operation_of};
 use std::borrow::Cow;

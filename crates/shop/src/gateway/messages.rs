@@ -1,6 +1,6 @@
 //! The requests that a payment sends to a card gateway, and the responses.
 //!
-//! A [`GatewayRequest`] is the payload of a durable task for the handler [`HANDLER`]; its
+//! A [`GatewayRequest`] is the payload of a durable job for the handler [`HANDLER`]; its
 //! [`GatewayResponse`] comes back through `Payment::task_finished`. Both travel in
 //! bincode (`wire`).
 //!
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt};
 use utoipa::ToSchema;
 
-/// The name of the task handler that calls the gateway, and of its queue.
+/// The name of the job handler that calls the gateway, and of its queue.
 pub const HANDLER: &str = "payment-gateway";
 
 /// An operation that a payment requests from the gateway.
@@ -128,7 +128,7 @@ impl GatewayRequest {
         self.key.rsplit_once(':').map_or(&self.key, |(payment_id, _)| payment_id)
     }
 
-    /// Encodes the payload of the task.
+    /// Encodes the payload of the job.
     pub fn encode(&self) -> Result<Vec<u8>, codec::Error> {
         wire::encode("gateway request", self)
     }
@@ -145,7 +145,7 @@ impl GatewayResponse {
         matches!(self, Self::Prepared { .. } | Self::Pending { .. } | Self::Abandoned { .. })
     }
 
-    /// Encodes the result of the task.
+    /// Encodes the result of the job.
     pub fn encode(&self) -> Result<Vec<u8>, codec::Error> {
         wire::encode("gateway response", self)
     }

@@ -1,7 +1,7 @@
 //! Card gateways: they carry out the operations of a payment.
 //!
 //! ```text
-//! payment ─▶ durable task "payment-gateway" ─▶ handler ─▶ PaymentGateway::attempt ─┬─▶ Sandbox (in this process)
+//! payment ─▶ durable job "payment-gateway" ──▶ handler ─▶ PaymentGateway::attempt ─┬─▶ Sandbox (in this process)
 //!    ▲                                            │                                ├─▶ HttpGateway ─▶ HTTP/1.1
 //!    │                                            │                                ├─▶ StripeGateway ─▶ HTTP/1.1
 //!    └─── GatewayAnswered, under the same key ────┘                                └─▶ one of your own
@@ -18,6 +18,9 @@
 //! [`Progress::shop`] if there is one, and no key made here); NO-SECOND-CHARGE (it is sent again only while the gateway
 //! still knows that key); an unknown outcome is never reported as declined. This module keeps no state except idle
 //! connections and the shop's id.
+//!
+//! A gateway makes only one attempt, so an implementation cannot get the retries wrong. Only the gateway's own error
+//! code declines a payment: a bare 400 may come from a proxy, and a 401 says nothing about earlier attempts.
 
 pub mod cards;
 pub(crate) mod connection;

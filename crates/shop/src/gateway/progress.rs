@@ -7,9 +7,9 @@ use std::time::Duration;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Progress {
-    /// The number of the attempt within its task, from 1. A number can repeat after a failover.
+    /// The number of the attempt within its job, from 1. A number can repeat after a failover.
     pub attempt: u32,
-    /// Number of earlier tasks of this operation that ended without an answer.
+    /// Number of earlier jobs of this operation that ended without an answer.
     pub round: u32,
     /// Time since the operation was requested.
     pub age: Duration,

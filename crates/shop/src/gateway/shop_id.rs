@@ -2,6 +2,8 @@
 //!
 //! It is the id of the cluster that first held the shop's data. So a cluster that was restored from a backup has the same
 //! keys as the old one, and recognises the old one's charges.
+//!
+//! It is no setting, because somebody could forget or copy one.
 
 use quorate_runtime::cluster::{Cluster, Extension, NodeHandle, OwnerService, Unavailable};
 use std::{

@@ -1,4 +1,4 @@
-//! The task handler that calls a gateway.
+//! The job handler that calls a gateway.
 //!
 //! A gateway that [needs the progress](PaymentGateway::needs_progress) of an operation gets it from the payment's
 //! history. It is not called for an operation that has ended, such as that of an old dead letter.
@@ -20,7 +20,7 @@ use std::sync::Arc;
 /// Events that are read to find out whether an order has waited. Only updates can come before its first wait.
 const ORDER_EVENTS_MAX: usize = 300;
 
-/// Wraps a gateway in a task handler that calls [`PaymentGateway::attempt`]. [`crate::register`] also serves
+/// Wraps a gateway in a job handler that calls [`PaymentGateway::attempt`]. [`crate::register`] also serves
 /// gateways that need the [`Progress`] of an operation.
 pub fn handler<G: PaymentGateway>(
     gateway: G,
@@ -37,14 +37,14 @@ pub fn handler<G: PaymentGateway>(
     }
 }
 
-/// The task handler of the sandbox for a world, in which a handler takes no time.
+/// The job handler of the sandbox for a world, in which a handler takes no time.
 pub fn instant_sandbox(context: TaskContext, payload: Vec<u8>) -> Result<Vec<u8>, TaskError> {
     let request = GatewayRequest::decode(&payload).map_err(fatal)?;
     let response = sandbox::respond(&request, context.attempt).map(|(response, _)| response);
     checked(&request, response, false)?.encode().map_err(fatal)
 }
 
-/// Registers the handler of the gateway's tasks.
+/// Registers the handler of the gateway's jobs.
 pub(crate) fn register(builder: Builder, gateway: impl PaymentGateway) -> Builder {
     // An alert on the counter's increase needs a sample from before the first error.
     let builder = builder.extend(|_| metrics::counter!(GATEWAY_ERRORS).increment(0));
@@ -64,7 +64,7 @@ pub(crate) fn register(builder: Builder, gateway: impl PaymentGateway) -> Builde
     })
 }
 
-/// The kinds of tasks that share a gateway's rate limit. They follow Stripe's endpoints, which have separate limits.
+/// The kinds of jobs that share a gateway's rate limit. They follow Stripe's endpoints, which have separate limits.
 fn kind_of(payload: &[u8]) -> &'static str {
     match GatewayRequest::decode(payload) {
         // A prepared authorization must not wait behind all new ones.

@@ -1,4 +1,6 @@
 //! [`OrderChange`], and the tap that gives it to a program.
+//!
+//! A program sees whole decisions, because the states between their events are never visible.
 
 use crate::{Order, OrderView, order::Status, webhooks::events::apply};
 use quorate_entity::Effect;

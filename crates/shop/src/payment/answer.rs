@@ -17,7 +17,7 @@ pub const QUERIES_BEFORE_NOTICE: u32 = 3;
 const QUERY_WAIT_MIN_MS: u64 = 5_000;
 pub(super) const QUERY_WAIT_MAX_MS: u64 = 600_000;
 pub(super) const QUERY_TIMER: &str = "query";
-/// Maximum length of a stored gateway reason or task error, in bytes.
+/// Maximum length of a stored gateway reason or job error, in bytes.
 const REASON_BYTES_MAX: usize = 200;
 
 pub(super) fn gateway_answered(

@@ -1,5 +1,7 @@
 //! Follows an operation by the id that the gateway gave it: an authorization that is only prepared, and any operation
 //! that the gateway decides later.
+//!
+//! The payment queries even a gateway that sends webhooks, because webhooks can get lost.
 
 use super::{
     Command, Fact, InFlight, Status, Step,
@@ -53,7 +55,7 @@ pub(super) fn abandoned(step: &mut Step, reference: Option<String>, in_flight: I
     if in_flight.operation != Operation::Authorize {
         return answer::unanswered(step, format!("the {} was abandoned", in_flight.operation), in_flight);
     }
-    // Otherwise another task has prepared an authorization meanwhile, and the task that follows it decides.
+    // Otherwise another job has prepared an authorization meanwhile, and the job that follows it decides.
     if reference == step.state().authorization {
         authorization_cancelled(step, "canceled".to_owned(), in_flight);
     }

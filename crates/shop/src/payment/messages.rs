@@ -23,7 +23,7 @@ pub enum Command {
         /// The order that sends the command.
         order_id: String,
     },
-    /// A gateway task ended. `Err` does not say whether the operation took place.
+    /// A gateway job ended. `Err` does not say whether the operation took place.
     GatewayAnswered {
         /// Names the operation, its attempt and its round, such as `refund-2#0`.
         tag: String,
@@ -225,7 +225,7 @@ pub enum Fact {
         /// The code of the refusal.
         reason: String,
     },
-    /// The task in progress ended without an answer. A query follows.
+    /// The job in progress ended without an answer. A query follows.
     OutcomeUnknown {
         /// Says why there was no answer.
         error: String,
@@ -262,7 +262,7 @@ pub enum Fact {
         /// The code of the refusal.
         reason: String,
     },
-    /// The task of a refund ended without an answer. A query follows.
+    /// The job of a refund ended without an answer. A query follows.
     RefundUnknown {
         /// The id from `RefundOpened`.
         refund_id: String,

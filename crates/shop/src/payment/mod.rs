@@ -1,8 +1,8 @@
 //! One charge on one card: authorize, capture, void, refund. The payment calls the gateway through
-//! durable tasks and answers the order that requested it.
+//! durable jobs and answers the order that requested it.
 //!
 //! ```text
-//! order ─ Charge / Reverse ─▶ payment ─▶ task ─▶ gateway
+//! order ─ Charge / Reverse ─▶ payment ─▶ job ──▶ gateway
 //!   ▲      client ─ Ask ──▶    │  ▲               │
 //!   └─────── result ───────────┘  └─ GatewayAnswered
 //! ```
@@ -13,7 +13,7 @@
 //! refunds the price of returned items (`parts`). A standalone payment cannot be captured after its
 //! validity ends; a durable timer then voids the authorization at the gateway.
 //!
-//! At most one gateway operation is in progress, besides the partial refunds ([`Refund`]). If its task
+//! At most one gateway operation is in progress, besides the partial refunds ([`Refund`]). If its job
 //! ends without an answer, the outcome is *unknown* and never guessed: the payment queries the gateway
 //! under the same key, at growing intervals, until it answers. After every [`QUERIES_BEFORE_NOTICE`]
 //! unanswered queries, the order is notified. `Reverse` means "make sure that no money is kept": the

@@ -60,7 +60,7 @@ pub(super) fn notified(step: &mut Step, authorization: String, notice: Notice) {
     }
 }
 
-/// Queries the operation that waits for its timer. An operation whose task still runs needs no query.
+/// Queries the operation that waits for its timer. An operation whose job still runs needs no query.
 fn query_now(step: &mut Step) {
     let state = step.state();
     let waits = |in_flight: &InFlight| {

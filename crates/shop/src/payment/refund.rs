@@ -30,7 +30,7 @@ pub struct Refund {
     pub status: RefundStatus,
     /// Part of its gateway key: `pay_1:refund-2` is number 2. It is 0 for a refund that the payment did not request.
     pub number: u16,
-    /// Number of tasks that ended without an answer.
+    /// Number of jobs that ended without an answer.
     pub round: u32,
     /// Why it failed, or why its outcome is unknown.
     pub reason: Option<String>,

@@ -89,6 +89,9 @@ pub async fn read(Path(id): Path<String>, get: Get) -> Result<Response, Problem>
 }
 
 /// Capture the authorized amount, or a part of it. The rest is released.
+///
+/// A payment is captured once. If the capture is declined, the payment stays `authorized` and shows the `reason`, and
+/// you may try again.
 #[utoipa::path(
     post, operation_id = "capture_payment", path = "/v1/payments/{id}/capture", tag = "payments",
     params(("id" = String, Path), SettleHeaders),
@@ -106,6 +109,8 @@ pub async fn capture(
 }
 
 /// Void a payment that is not captured: the authorized amount is released.
+///
+/// The payment shows `in_progress: "void"` until the gateway responds.
 #[utoipa::path(
     post, operation_id = "void_payment", path = "/v1/payments/{id}/void", tag = "payments",
     params(("id" = String, Path), SettleHeaders),

@@ -96,7 +96,7 @@ pub struct InFlight {
     pub operation: Operation,
     /// The number of the attempt, from 1. It is part of the gateway key.
     pub number: u16,
-    /// Number of tasks that ended without an answer.
+    /// Number of jobs that ended without an answer.
     pub round: u32,
 }
 
@@ -104,12 +104,12 @@ impl InFlight {
     /// The authorization, which is only tried once.
     pub(super) const AUTHORIZATION: Self = Self { operation: Operation::Authorize, number: 1, round: 0 };
 
-    /// The tag of its task, such as `refund-2#0`.
+    /// The tag of its job, such as `refund-2#0`.
     pub(super) fn tag(self) -> String {
         wire::text(format_args!("{}-{}#{}", self.operation, self.number, self.round))
     }
 
-    /// The round of a task of this operation; `None` if the tag belongs to another operation.
+    /// The round of a job of this operation; `None` if the tag belongs to another operation.
     fn round_of(self, tag: &str) -> Option<u32> {
         let (operation, round) = tag.split_once('#')?;
         let number = operation.strip_prefix(self.operation.name())?.strip_prefix('-')?;
@@ -183,7 +183,7 @@ impl State {
         matches!(self.status, Status::Authorized | Status::RequiresAction)
     }
 
-    /// The operation and the round of the task with this tag; `None` if its answer is no longer expected.
+    /// The operation and the round of the job with this tag; `None` if its answer is no longer expected.
     pub(super) fn awaited(&self, tag: &str) -> Option<(InFlight, u32)> {
         self.all_awaited().find_map(|in_flight| in_flight.round_of(tag).map(|round| (in_flight, round)))
     }

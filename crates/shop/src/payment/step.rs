@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// Timeout of one gateway attempt, in milliseconds.
 pub const ATTEMPT_TIMEOUT_MS: u64 = 10_000;
-/// The retries of one task: about a minute of attempts before the outcome counts as unknown.
+/// The retries of one job: about a minute of attempts before the outcome counts as unknown.
 const RETRY: Retry =
     Retry { attempts_max: 8, backoff_min_ms: 100, backoff_max_ms: 10_000, attempt_timeout_ms: ATTEMPT_TIMEOUT_MS };
 

@@ -25,6 +25,10 @@ pub fn routes() -> Routes {
 /// Reserve units of several SKUs for a limited time: all of them, or none.
 ///
 /// Responds with 201 once every unit is held, or with 409 `out-of-stock` if one is not available.
+///
+/// Every response about a reservation waits until the stock levels match its status. After `http.write_timeout`, it is
+/// 504 `outcome-unknown` with the `reservation_id`: ask again with the same idempotency key, or with a `GET`. Without
+/// an `Idempotency-Key`, each request makes another reservation.
 #[utoipa::path(
     post, operation_id = "make_reservation", path = "/v1/reservations", tag = "reservations",
     params(WriteHeaders),
@@ -67,6 +71,9 @@ pub async fn read(Path(id): Path<String>, mut get: Get) -> Result<Response, Prob
 }
 
 /// Commit a reservation: the held units leave the stock.
+///
+/// It takes every unit, or none. You may repeat it. If the reservation has expired or was released, the response is 409
+/// `illegal-transition` with that `state`.
 #[utoipa::path(
     post, operation_id = "commit_reservation", path = "/v1/reservations/{id}/commit", tag = "reservations",
     params(("id" = String, Path), WriteHeaders),
@@ -84,6 +91,8 @@ pub async fn commit(
 }
 
 /// Release a reservation: the held units become available again.
+///
+/// You may repeat it. The response is 409 if the reservation has ended in another way.
 #[utoipa::path(
     post, operation_id = "release_reservation", path = "/v1/reservations/{id}/release", tag = "reservations",
     params(("id" = String, Path), WriteHeaders),
@@ -117,6 +126,9 @@ pub async fn extend(Path(id): Path<String>, reservation: Change<ExtendReservatio
 /// Change the items of a held reservation. It does not let go of the units that it keeps, and its expiry stays.
 ///
 /// Responds with 200 once the new items are held. With 409 `out-of-stock`, the reservation holds its old items.
+///
+/// The problem's `available` includes the reservation's own units. If the reservation ends before the change is
+/// decided, that happens to the old items, and the change gets 409 `illegal-transition`.
 #[utoipa::path(
     patch, operation_id = "change_reservation", path = "/v1/reservations/{id}", tag = "reservations",
     params(("id" = String, Path), WriteHeaders),

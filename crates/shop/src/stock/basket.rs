@@ -16,6 +16,15 @@
 //!
 //! Backorders for one SKU would join its queue one at a time. So a round first takes *shared* places, which do not wait for
 //! each other. A circle needs an order that waits for two SKUs. Such an order releases its places, and claims exclusive ones.
+//!
+//! Queues that are sorted by the time of the order would need no lock, but a stock could serve a later order before an
+//! earlier one has reached it.
+//!
+//! Units from a cart are an exception: their order holds them from the start, and only the units beyond them are
+//! tentative. Such an order and another one can each hold what the other one needs, until one of those SKUs is
+//! delivered. A line that must wait gives up the units of its cart when it joins the queue. In a shared round it does
+//! so only as a claim, because a release could not bring them back. An exclusive round takes that risk, so that many
+//! such lines do not cost one round each.
 
 use super::{Answer, Command, Grant, Leg, Owner, Reply, Step, Stock, Wanted, sku, tell};
 use quorate_entity::{Effect, Replies};

@@ -3,6 +3,10 @@
 //! A request is *contested* if its answer depends on the tentative units of others. It then waits as a claim, and no later
 //! request gets units before it. The stock settles its claims in the order of their arrival, in the decision that ends the
 //! contest, and tells each owner to try again.
+//!
+//! With retries after a pause, the timers would decide who is next. A try that would be refused even without the
+//! tentative units is refused at once, or its owner could return to the end of the line for ever. An owner with one SKU
+//! cannot fail for another one, so its units are never tentative, and its contested try becomes a claim at once.
 
 use super::{
     BACKORDERS_MAX, Command, Event, Owner, RESERVATIONS_MAX, Reply, SERVE_BATCH_MAX, State, Stock, Wanted,
@@ -13,6 +17,9 @@ use quorate_entity::{Context, Decision, Effect};
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of owners with tentative units of one SKU. Further owners hold their units finally.
+///
+/// This bounds the state. Such an owner can make another order fail although it then fails itself. A miss would cost
+/// each of them a second round, just when the stock is busiest.
 pub(crate) const TENTATIVE_MAX: usize = 512;
 
 /// An owner's request for the units of one SKU.

@@ -1,4 +1,7 @@
 //! The backorders of a SKU: owners that wait for new stock, in the order of their arrival.
+//!
+//! They wait at the stock, because only the stock knows which order came first. No order overtakes another, and a
+//! waiting order keeps the units that it already holds. Otherwise a large order might never be served.
 
 use super::Owner;
 use serde::{Deserialize, Serialize, Serializer};

@@ -140,14 +140,15 @@ pub struct StockView {
     pub reserved: u64,
     /// `on_hand - reserved - backordered`. Negative if the backorders exceed the free units.
     pub available: i64,
-    /// Units taken by orders and reservations.
+    /// Units taken by orders and reservations. Those that a cancelled order has put back do not count. It rises a
+    /// moment after an order is confirmed, and `Prefer: wait` waits for that.
     pub committed: u64,
     /// Units that backorders wait for.
     pub backordered: u64,
     /// Maximum number of units by which `available` can be negative.
     pub backorder_limit: u64,
-    /// Units that are sold and still on the shelf. After an upgrade from format 2, it is absent while the SKU's orders
-    /// cannot be added up.
+    /// Units that are sold and still on the shelf. It is absent while the shop cannot add them up from the SKU's
+    /// orders, which it does once for data in format 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unshipped: Option<u64>,
     /// Units that customers returned. Absent if there are none.

@@ -45,6 +45,10 @@ pub fn routes() -> Routes {
 /// Set the units of a SKU: those on hand, or the count of its shelf. Creates the SKU if it is new.
 ///
 /// With `If-None-Match: *`, the request succeeds only if the SKU is new.
+///
+/// A refused change gets 409 `conflict`. The reason is `below-reserved` if `on_hand` would be less than `reserved`, and
+/// `stock-limit` if more than 10¹² units would be on hand. During an upgrade from 0.1.5, a count below `unshipped` gets
+/// `below-unshipped`.
 #[utoipa::path(
     put, operation_id = "put_stock", path = "/v1/inventory/{sku}", tag = "inventory",
     params(("sku" = String, Path, description = "1 to 64 characters, percent-encoded", example = "mug-blue"), WriteHeaders),
@@ -85,6 +89,9 @@ struct DeletedStock {
 /// Remove a SKU, with its units on hand.
 ///
 /// Responds with 409 and the reason `in-use` while units are reserved, backordered, or sold and not shipped.
+///
+/// Its old orders can still be returned and refunded, but those units do not bring it back. If you create it again, its
+/// levels and its list of changes begin empty, and its `version` counts on.
 #[utoipa::path(
     delete, operation_id = "delete_stock", path = "/v1/inventory/{sku}", tag = "inventory",
     params(("sku" = String, Path, example = "mug-bleu"), WriteHeaders),
@@ -109,6 +116,9 @@ pub async fn remove(
 }
 
 /// Add units to the stock of a SKU, or remove them.
+///
+/// A change that takes more units than are free gets 409 `conflict` with the reason `insufficient-stock`. Backorders
+/// never prevent a change: they wait for more units.
 #[utoipa::path(
     post, operation_id = "adjust_stock", path = "/v1/inventory/{sku}/adjustments", tag = "inventory",
     params(("sku" = String, Path, example = "mug-blue"), WriteHeaders),

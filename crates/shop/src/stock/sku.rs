@@ -48,7 +48,8 @@ pub fn check(sku: &str) -> Result<(), String> {
 }
 
 /// True if `/v1/inventory/{sku}` reaches this SKU only with a percent-encoded letter, as in `%65xport`. Its plain path
-/// is that of another route, or clients resolve it before they send it.
+/// is that of another route, or clients resolve it before they send it. An import does not create such a SKU. A `PUT`
+/// to the percent-encoded path does, because the Python client uses that path.
 pub(crate) fn needs_escaped_path(sku: &str) -> bool {
     matches!(sku, "export" | "import" | "." | "..")
 }

@@ -1,4 +1,7 @@
 //! Turns each command that a release can have sent into its newest form.
+//!
+//! A plain cancel is `CancelItems` without items, which no release takes as a resolution. `Cancel` and `CancelWith {
+//! strict: false }` can also resolve an order, because nodes of 0.1.5 forward them with that meaning.
 
 use crate::order::{
     Command, ReturnTerms,

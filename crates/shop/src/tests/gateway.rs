@@ -11,7 +11,7 @@ pub struct Gateway {
     pub ledger: Ledger,
 }
 
-/// The behaviour of the gateway for one task.
+/// The behaviour of the gateway for one job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mood {
     Approve,

@@ -18,7 +18,7 @@ use quorate_entity::wire;
 
 const ID: &str = "pay_1";
 
-/// Answers the latest task in place of the gateway, and returns its request.
+/// Answers the latest job in place of the gateway, and returns its request.
 fn answer(world: &mut World, result: Result<GatewayResponse, String>) -> GatewayRequest {
     let at = world.kit.messages().iter().rposition(|mail| mail.task().is_some()).expect("a task");
     let task = world.kit.messages_mut().remove(at).task().cloned().expect("a task");

@@ -345,7 +345,7 @@ fn the_number_of_refunds_is_bounded_and_the_state_stays_small() {
     }
     assert_eq!(refund(&mut world, 1), Err(Rejection::TooManyRefunds { max: REFUNDS_MAX }));
     let bytes = wire::encode("state", state(&world)).expect("encodes").len();
-    // The state is stored as a reply together with an event and a task, in one item of 90 KiB.
+    // The state is stored as a reply together with an event and a job, in one item of 90 KiB.
     assert!(bytes + crate::fields::METADATA_BYTES_MAX < 60 << 10, "{bytes}");
 }
 
@@ -449,6 +449,6 @@ fn commands_stay_small_enough_for_one_entry() {
     let mut world = World::new();
     ask(&mut world, body.validate(VALID_MS).expect("valid")).expect("a new id");
     let bytes = wire::encode("state", state(&world)).expect("encodes").len();
-    // An event, a task and a reply share one item of 90 KiB.
+    // An event, a job and a reply share one item of 90 KiB.
     assert!(3 * (bytes + crate::fields::METADATA_BYTES_MAX) < 90 << 10, "{bytes}");
 }

@@ -73,7 +73,7 @@ fn an_order_of_one_sku_takes_seven_replicated_hops() {
     let mut world = placed(&[("apple", 1)]);
     let mut hops = 1;
     while !world.kit.messages().is_empty() {
-        // Only the result of a task is a proposal, not its execution.
+        // Only the result of a job is a proposal, not its execution.
         hops += usize::from(world.kit.messages()[0].task().is_none());
         world.deliver(0, Mood::Approve);
     }

@@ -53,7 +53,7 @@ impl World {
         answer.map_err(|error| error.rejection().cloned().unwrap_or_else(|| panic!("{id}: {error:?}")))
     }
 
-    /// Delivers one message, or the step that it must not overtake. `mood` is the gateway's behaviour if the message is a task.
+    /// Delivers one message, or the step that it must not overtake. `mood` is the gateway's behaviour for a job.
     pub fn deliver(&mut self, at: usize, mood: Mood) {
         let messages = self.kit.messages();
         let is_earlier_step = |earlier: &Message| {

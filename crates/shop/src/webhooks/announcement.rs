@@ -16,7 +16,7 @@ use std::sync::Arc;
 /// The name of the handler that passes a notice on to the deliveries.
 pub const HANDLER: &str = "webhook-announce";
 
-/// An entity without state, one per subject. It turns a notice of events into a task.
+/// An entity without state, one per subject. It turns a notice of events into a job.
 pub struct Announcement;
 
 /// The events of a subject: their numbers and types.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!            poke: a wanted event was committed
-//!   idle ────────────────────────────────────▶ round: a task that sends in order
+//!   idle ────────────────────────────────────▶ round: a job that sends in order
 //!     ▲                                         │  │  ▲
 //!     └─────────── no events left ──────────────┘  │  └── dead letter retried, or discarded (skips one)
 //!                                                  ▼
@@ -51,7 +51,7 @@ pub struct State {
     pub poked: Option<u64>,
     /// The highest number that was poked or sent. If a round ends before it, another one follows.
     pub last: u64,
-    /// True if the round's task has failed permanently and is a dead letter.
+    /// True if the round's job has failed permanently and is a dead letter.
     pub halted: bool,
     /// The delivery's entry in the endpoint's log.
     pub latest: Latest,
@@ -81,7 +81,7 @@ pub struct RoundInProgress {
     pub from: u64,
 }
 
-/// The work of one round: the payload of its task.
+/// The work of one round: the payload of its job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Round {
     /// The id of the endpoint.
@@ -277,7 +277,7 @@ impl Entity for Delivery {
 }
 
 impl State {
-    /// True if `tag` is the tag of the task that the delivery waits for.
+    /// True if `tag` is the tag of the job that the delivery waits for.
     fn is_under_way(&self, tag: &str) -> bool {
         self.round.is_some_and(|round| tag == round.number.to_string())
     }

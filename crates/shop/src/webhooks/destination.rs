@@ -3,6 +3,10 @@
 //! A node that serves the network sends nothing to its own machine or network, unless `outbound.allow` has the address.
 //! It checks each new URL. It checks the addresses that it dials only for *guarded* endpoints, so that the endpoints of
 //! releases up to 0.1.5 keep working. An endpoint is guarded once it gets a URL while no such release is a member.
+//!
+//! Without a proxy, the rule is in the client's resolver, so the checked addresses are the dialled ones. With a proxy,
+//! the node checks its own lookup. A name that it cannot find goes to the proxy, because such nodes often have no
+//! outside DNS.
 
 use crate::{fields::Checks, problem::invalid};
 use quorate_client::outbound::{Guard, Trust};

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! owner of an order: decide ─▶ events ┐ one log entry
-//!   tap (node's copy of the endpoints)└▶ tell ─▶ delivery of (endpoint, order) ─▶ task ─▶ sender ─▶ POST
+//!   tap (node's copy of the endpoints)└▶ tell ─▶ delivery of (endpoint, order) ─▶ job ──▶ sender ─▶ POST
 //!         ▲                                              ▲                                │
 //!   endpoints ── changed ── watch on every node          └────────── progress ◀───────────┘
 //! ```

@@ -94,6 +94,9 @@ pub async fn create(
 ///
 /// Fields that are absent keep their value. A disabled endpoint receives no events, and the events from
 /// that time are not sent later.
+///
+/// A change applies to every order that is placed after the response. Only a node without a connection to the
+/// responding node may use the old endpoints, for another 10 seconds.
 #[utoipa::path(
     post, operation_id = "update_webhook_endpoint", path = "/v1/webhook_endpoints/{id}", tag = "webhooks",
     params(("id" = String, Path), WriteHeaders), request_body = UpdateEndpoint,
@@ -136,7 +139,8 @@ pub async fn update(
 
 /// Give an endpoint a new secret.
 ///
-/// The old secret signs beside the new one for the grace period, so that receivers can switch to the new one.
+/// The old secret signs beside the new one for the grace period, so that receivers can switch to the new one. At most 3
+/// old secrets sign at once.
 #[utoipa::path(
     post, operation_id = "rotate_webhook_secret", path = "/v1/webhook_endpoints/{id}/rotate-secret", tag = "webhooks",
     params(("id" = String, Path), WriteHeaders), request_body = RotateSecret,
@@ -213,6 +217,8 @@ async fn exists(api: &Api, kind: &str, id: &str) -> Result<bool, Problem> {
 /// There is one entry for each order, payment and reservation with events for the endpoint, and for each test
 /// event. An entry moves to the top with each further event. For older entries, send the last `updated_at` as
 /// `updated_before`.
+///
+/// While the cluster has more than 2,000 jobs, an entry may omit the error of an event that will be retried.
 #[utoipa::path(
     get, operation_id = "list_webhook_deliveries", path = "/v1/webhook_endpoints/{id}/deliveries", tag = "webhooks",
     params(("id" = String, Path), DeliveryFilters, ConsistencyParam),
@@ -250,6 +256,9 @@ pub async fn deliveries(
 }
 
 /// Delete an endpoint. It receives no more events.
+///
+/// Its waiting events are dropped. Its dead letters stay until you retry or discard them, and the records of its
+/// deliveries stay in storage.
 #[utoipa::path(
     delete, operation_id = "delete_webhook_endpoint", path = "/v1/webhook_endpoints/{id}", tag = "webhooks",
     params(("id" = String, Path), WriteHeaders),

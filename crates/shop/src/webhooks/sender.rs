@@ -30,7 +30,7 @@ use tokio::time::Instant;
 
 /// Time until the status of an answer, including the connection.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// After this time, a round starts no further request, so that it ends before its task times out.
+/// After this time, a round starts no further request, so that it ends before its job times out.
 const ROUND_TIME: Duration = Duration::from_secs(15);
 /// Events read at a time.
 const PAGE: usize = 500;

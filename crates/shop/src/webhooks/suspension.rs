@@ -2,6 +2,8 @@
 //!
 //! A restore suspends the job handlers of all slots, because it cannot read the endpoints before their shard opens. An
 //! endpoint is suspended while the handler of its slot is. So a free slot is resumed before a new endpoint takes it.
+//!
+//! The catalog has the suspension among the settings that wait for an operator, so one gate stops both kinds of jobs.
 
 use super::{ALL, ENDPOINTS_MAX, Endpoint, EndpointView, Endpoints, delivery::handler};
 use futures::future::try_join_all;

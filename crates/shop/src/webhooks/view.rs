@@ -74,7 +74,7 @@ pub enum Status {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = WebhookDelivery)]
 pub struct DeliveryView {
-    /// Tasks and dead letters name this id as their entity.
+    /// Jobs and dead letters name this id as their entity.
     #[schema(example = "we_6h303vaz912sekgbtnhkqjstc6:order:ord_6h303vaz912sekgbtnhkqjstc6")]
     pub id: String,
     /// The order, payment or reservation. Absent for a test event.

@@ -8,6 +8,9 @@
 //! | a code of [`REFUSALS`], or a fault of the payment method or the customer | declined, and logged |
 //! | any other 400 `invalid_request_error`, unless it is about our parameters or our key | declined, and logged |
 //! | any other | our request or our key is wrong: an operator must act |
+//!
+//! An unlisted 400 declines the payment, because the shop cannot keep a complete list of Stripe's codes. An `unknown`
+//! payment would hold stock and alarm an operator for one customer's bad input.
 
 use super::{StripeGateway, localstripe};
 use crate::gateway::{

@@ -55,6 +55,8 @@ pub fn routes(options: &Options) -> Routes {
 ///
 /// Needs no access token: the event must be signed with `gateway.webhook_secret`. Events can repeat and arrive in any
 /// order. An event that is about no payment of this shop is ignored.
+///
+/// The response is 400 unless the header `Stripe-Signature` matches the body and is at most 5 minutes old.
 #[utoipa::path(
     post, operation_id = "receive_stripe_event", path = "/v1/gateway/stripe", tag = "payments",
     params(("Stripe-Signature" = String, Header, description = "The time and the signatures of the event")),

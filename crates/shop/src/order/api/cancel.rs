@@ -32,6 +32,10 @@ pub(super) fn routes() -> Routes {
 ///
 /// With `items`, only these units of a confirmed order are cancelled. A cancel of a whole order that needs attention
 /// gets 409: use `…/resolve`, or send `"strict": true` to cancel it nevertheless.
+///
+/// If nothing was shipped, cancelling the last unit cancels the order and refunds the shipping. A charge that is in
+/// progress is refunded, not voided. A cancel with `items`, `refund` or `"restock": false` does not need `strict`, and
+/// neither does an order whose only trouble is a full refund or credit through the shop.
 #[utoipa::path(
     post, operation_id = "cancel_order", path = "/v1/orders/{id}/cancel", tag = "orders",
     params(("id" = String, Path), DryRun, SettleHeaders),
@@ -81,7 +85,7 @@ pub(crate) fn recorded(command: Command, can_record: bool) -> Command {
 #[derive(Debug, Clone, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CancelOrder {
-    /// Units of a paid order that will not be shipped. If absent, everything that is not shipped.
+    /// Units of a confirmed order that will not be shipped. If absent, everything that is not shipped.
     #[serde(default)]
     #[schema(min_items = 1, max_items = 1500)]
     pub(crate) items: Option<Vec<ParcelLine>>,
@@ -95,7 +99,9 @@ pub struct CancelOrder {
     /// `true` cancels a whole order even if it needs attention. Without it, such an order responds with 409.
     #[serde(default)]
     pub(crate) strict: Option<bool>,
-    /// The whole refund, in place of the computed one. It may be 0. Such a request is always strict.
+    /// The whole refund, in place of the computed one. It may be 0. Such a request is always strict. The order must be
+    /// confirmed. If you keep a fee of a whole order, the order becomes `cancelled` without `compensating`, and the fee
+    /// stays `refundable` or due.
     #[serde(default)]
     pub(crate) refund: Option<ChosenRefund>,
 }

@@ -51,6 +51,8 @@ async fn fulfill(
 }
 
 /// Correct the tracking number of a shipment.
+///
+/// Responds with 409 after the order's personal data was erased.
 #[utoipa::path(
     patch, operation_id = "update_fulfillment", path = "/v1/orders/{id}/fulfillments/{fulfillment}", tag = "orders",
     params(("id" = String, Path), ("fulfillment" = String, Path, description = "The id of the shipment"), WriteHeaders),
@@ -69,6 +71,8 @@ async fn update_fulfillment(
 }
 
 /// Undo a shipment that was recorded by mistake: its units are to be shipped again.
+///
+/// Responds with 409 if its units were returned.
 #[utoipa::path(
     delete, operation_id = "undo_fulfillment", path = "/v1/orders/{id}/fulfillments/{fulfillment}", tag = "orders",
     params(("id" = String, Path), ("fulfillment" = String, Path, description = "The id of the shipment"), SettleHeaders),

@@ -1,4 +1,11 @@
 //! [`Hooks`]: the code of a program that changes or refuses new orders.
+//!
+//! An order's fingerprint is that of the request before the hooks, so a changed price does not disturb a retry. The
+//! shop looks the key up only after a hook's refusal, because a lookup before the hooks would cost every order a round
+//! trip.
+//!
+//! With hooks, a client's price of 0 is absent, because an `optional` field in gRPC would break the clients that send
+//! free lines. Hooks get SKUs, currencies and addresses as they are stored, so another spelling cannot evade them.
 
 use super::draft::OrderDraft;
 use crate::{fields::Checks, problem::invalid};

@@ -25,6 +25,9 @@ pub(super) fn routes() -> Routes {
 }
 
 /// Record money that has arrived outside the gateway, for an order with `"payment": "external"`.
+///
+/// More than is due gets 409 with the reason `more-than-due`. An order that is not confirmed, or that is paid through
+/// the gateway, gets `nothing-due`.
 #[utoipa::path(
     post, operation_id = "record_order_payment", path = "/v1/orders/{id}/payments", tag = "orders",
     params(("id" = String, Path), SettleHeaders),
@@ -41,6 +44,7 @@ async fn record_payment(Path(id): Path<String>, order: Change<RecordPayment>) ->
 /// Undo a payment that was recorded by mistake: its amount is due again.
 ///
 /// Refunds that the customer is still owed lower the debt instead. Money that was paid back already cannot be undone.
+/// The response is then 409 with the reason `payment-not-undoable`.
 #[utoipa::path(
     delete, operation_id = "undo_order_payment", path = "/v1/orders/{id}/payments/{payment}", tag = "orders",
     params(("id" = String, Path), ("payment" = String, Path, description = "An id from the order's `payments`"), SettleHeaders),
@@ -59,6 +63,8 @@ async fn undo_payment(
 }
 
 /// Lower the amount due of an order with `"payment": "external"`, for example to write off a debt.
+///
+/// It is refused like a payment, with the reason `more-than-due` or `nothing-due`.
 #[utoipa::path(
     post, operation_id = "credit_order", path = "/v1/orders/{id}/credits", tag = "orders",
     params(("id" = String, Path), SettleHeaders),

@@ -42,6 +42,9 @@ pub(super) fn routes(hooks: &Hooks) -> Routes {
 ///
 /// Responds once the order is durable on a quorum. With `Prefer: wait=5`, responds once the order has
 /// settled, or after 5 s with its current state.
+///
+/// The shop removes white space around e-mail addresses, address fields, names and SKUs. It treats a blank optional
+/// field as absent, and also an address that has only a country. `country` and `currency` may be in lower case.
 #[utoipa::path(
     post, operation_id = "place_order", path = "/v1/orders", tag = "orders",
     params(CreateHeaders),

@@ -45,6 +45,9 @@ async fn read(Path(id): Path<String>, get: Get) -> Result<Response, Problem> {
 /// page. `Last-Event-ID` (or `starting_after`) resumes after that event, through any node. A stream
 /// accepts neither `limit` nor `consistency`: it misses no event and shows only what is durable on a
 /// quorum.
+///
+/// The history also has steps that are not sent as webhooks. It lists the webhook `order.updated` of cancelled items as
+/// `order.rest_cancelled`, and `order.paid` as `order.payment_recorded`, `order.credited` or `order.due_lowered`.
 #[utoipa::path(
     get, operation_id = "list_order_events", path = "/v1/orders/{id}/events", tag = "orders",
     params(("id" = String, Path), PageParams, ConsistencyParam, StreamHeaders),

@@ -30,6 +30,9 @@ pub(super) fn routes() -> Routes {
 /// The items must have been shipped; the rest of the order need not be.
 /// With `Prefer: wait=5`, responds once the refund is made, or after
 /// 5 s with the current state. If the gateway declines the refund, the order becomes `needs_attention`.
+///
+/// If a SKU is on several lines with different prices, returns begin at its first line and cancellations at its last.
+/// An order that needs attention accepts returns, unless it is being cancelled.
 #[utoipa::path(
     post, operation_id = "return_order", path = "/v1/orders/{id}/returns", tag = "orders",
     params(("id" = String, Path), DryRun, SettleHeaders),

@@ -5,6 +5,8 @@
 //!
 //! A refund that the order did not request is in the list of returns, as a refund without items that has succeeded. The
 //! order made no attempt at it, so its `tries` are 0, and its `reason` is the gateway's id of it.
+//!
+//! The order counts these units itself, because an entity for a shipment would have to ask the order about every unit.
 
 use super::ids::index_of;
 use serde::{Deserialize, Serialize};

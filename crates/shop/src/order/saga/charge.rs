@@ -1,4 +1,7 @@
 //! The charge of an order whose stock is held, up to its confirmation.
+//!
+//! One request to the gateway both authorizes and captures the amount. A separate capture would help only if a stock
+//! could refuse to sell the units of a paid order, and a stock holds reserved units without a deadline.
 
 use super::{Order, compensate, draft::Saga};
 use crate::{

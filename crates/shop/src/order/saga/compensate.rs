@@ -1,4 +1,8 @@
 //! Unwinds an order: gives its stock back, reverses its payment, and then ends it.
+//!
+//! During an upgrade, a cancellation reaches most stocks through a chain or a batch, so it can overtake the order's own
+//! commands. An order that has undone a shipment or written units off therefore sends `UndoCleared`, and lowers the
+//! number of unshipped units itself. Letting that number become negative would change how stored events are applied.
 
 use super::{dispute, draft::Saga, fulfill, invoice, refund_reports};
 use crate::{

@@ -3,6 +3,9 @@
 //!
 //! The money that the bank takes back is the *chargeback*. It counts as the refund for units that come back or are
 //! cancelled. The shop refunds only what it has beyond the value of all that the customer keeps.
+//!
+//! After a lost dispute about a part of a payment, the shop asks for the rest of what it owes, although Stripe can
+//! refuse to refund a disputed charge. A refusal shows the debt to staff, whereas a skipped refund would hide it.
 
 use super::{cancel, compensate, draft::Saga, hold, refund_reports, returns};
 use crate::{

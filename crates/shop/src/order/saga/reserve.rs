@@ -10,6 +10,9 @@
 //!
 //! Effects arrive in any order: the message that such a leg is served can arrive before the message that it
 //! waits. A message about a leg that is already held is late and changes nothing.
+//!
+//! The decision on a client's request also stores the order as its reply. With 1,500 asks it might not fit into a log
+//! entry, so an order of more than 100 SKUs asks its stocks in a decision of its own.
 
 use super::{charge, draft::Saga};
 use crate::{

@@ -29,13 +29,15 @@ pub struct ImportedStock {
     pub changed: ImportedRows,
     /// Number of SKUs that were already as the file says.
     pub unchanged: usize,
-    /// Rows that set nothing.
+    /// Rows that set nothing. The reasons are `no-sku`, `no-quantity`, `not-tracked` and `total`.
     pub skipped: NotedRows,
     /// SKUs that were set by `on_hand` and have sold units on the shelf. If the file is a count, import it as `counted`.
     pub unshipped: ImportedRows,
-    /// Rows whose units were added up, reduced or left out.
+    /// Rows whose units were added up, reduced or left out. The reasons are `locations`, `committed`, `negative`,
+    /// `out-of-stock` and `no-quantities`.
     pub warnings: NotedRows,
-    /// The headers of a table, which the parameters `column.sku` and so on can name. Absent for JSON.
+    /// The headers of a table, which the parameters `column.sku` and so on can name. Absent for JSON. A header of more
+    /// than 256 bytes is left out.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<String>,
     /// All SKUs that would be created or changed, if a dry run asks for them. Import them as JSON, so that each SKU

@@ -10,6 +10,9 @@
 //!
 //! A row with two meanings also refuses only its SKU, in any file (`doubts`, `new_skus`). A warning never reports a
 //! doubt: it says how the import got a number.
+//!
+//! All rows of a refused SKU are left out, because a sum without one location would be wrong. Any file but such an
+//! export is refused as a whole, because its author can correct it, and one wrong row often shows a wrong column.
 
 mod answer;
 mod changes;
@@ -85,6 +88,13 @@ pub fn routes() -> Routes {
 /// or the content type has a `charset`. If a row is wrong, none is imported. In the export of another shop, only that row's
 /// SKU is refused. So is a SKU whose row has two meanings: check `refused`. Each SKU changes by itself: send the request
 /// again after 429 or 5xx.
+///
+/// A JSON item with both `backorder_limit` and `if_version` needs no units. An import reads all SKUs if it has a new
+/// SKU or more than 1,000, unless each item has an `if_version`.
+///
+/// A table is wrong if a number is negative, has a fraction or is ambiguous, such as `1.234`, or if a spreadsheet has
+/// damaged a SKU, as in `1.23457E+12`. It is also wrong if a SKU occurs twice at one location, a column or a row is
+/// ambiguous, a total is not the sum of its locations, or a cell cannot be split or decoded.
 #[utoipa::path(
     post, operation_id = "import_stock", path = "/v1/inventory/import", tag = "inventory",
     params(KeyHeader, DryRun, NamedColumns),

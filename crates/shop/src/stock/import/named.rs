@@ -68,7 +68,7 @@ impl NamedColumns {
     }
 
     /// The JSON that stands for the request in the fingerprint of an idempotency key. The same file with other columns
-    /// is another request. Without named columns, it is that of earlier releases.
+    /// is another request. Without named columns, it is the file alone, as stored fingerprints have it.
     pub fn identity(&self, file: Bytes) -> Bytes {
         let given: Vec<_> = self.given().collect();
         if given.is_empty() { file } else { json!([String::from_utf8_lossy(&file), given]).to_string().into() }

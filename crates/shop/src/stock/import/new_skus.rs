@@ -1,5 +1,7 @@
 //! Checks the SKUs that an import would create. Spreadsheets drop zeros and people change the letter case, so a new SKU
 //! can be the twin of one that exists. The existing one would then keep its old stock.
+//!
+//! The check reads the list of all SKUs. An index of plain spellings would be quicker, but every stock would store it.
 
 use super::{
     RefusedRow, SHORT_ROWS_MAX, SKUS_IN_PROGRESS,

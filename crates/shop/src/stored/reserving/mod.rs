@@ -10,6 +10,10 @@
 //!
 //! Nodes of 0.1.5 read every command and event that this folder makes. They do not know the line of claims, so a contested
 //! request is decided again after a pause.
+//!
+//! Stored chains and batches are not converted to asks, because a shard can return to an old node during an upgrade. A
+//! chain holds its units finally, like a cart, and so does a backorder of format 5. Both ask for their later SKUs only
+//! when they are served.
 
 pub(crate) mod batch;
 pub(crate) mod chain;

@@ -1,7 +1,7 @@
 use super::*;
 use proptest::prelude::*;
 
-/// A delivery, and the tasks that it requests.
+/// A delivery, and the jobs that it requests.
 #[derive(Default)]
 struct Driven {
     state: State,

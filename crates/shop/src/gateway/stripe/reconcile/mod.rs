@@ -78,6 +78,9 @@ pub fn routes() -> Routes {
 ///
 /// Each request compares one page. Repeat it with `cursor` while `has_more` is true, as `quorate reconcile` does. It never
 /// moves money, and a repeated request records nothing twice. The gateway must be Stripe.
+///
+/// It also checks older payments that are still open. It looks 30 days further back for failed refunds, and 180 days
+/// for disputes, because their outcomes come late. It makes one request to Stripe for each payment.
 #[utoipa::path(
     post, operation_id = "reconcile_payments", path = "/admin/v1/reconcile", tag = "administration",
     request_body(content = Option<Reconcile>, example = json!({"since": "2026-11-23T00:00:00Z"})),
