@@ -208,7 +208,9 @@ proptest! {
         let mut queue: Vec<Owner> = Vec::new();
         for event in &kept.facts {
             match event {
-                Event::Backordered { owner, .. } | Event::BackorderedTentatively { owner, .. } => queue.push(owner.clone()),
+                Event::Backordered { owner, .. }
+                | Event::BackorderedTentatively { owner, .. }
+                | Event::BackorderedShared { owner, .. } => queue.push(owner.clone()),
                 Event::Withdrawn { owner } => queue.retain(|waiting| waiting != owner),
                 Event::Served { owners } => {
                     prop_assert_eq!(&queue[..owners.len()], &owners[..]);
@@ -217,7 +219,7 @@ proptest! {
                 _ => {}
             }
             Stock::evolve(&mut state, event);
-            if let Event::Backordered { .. } | Event::BackorderedTentatively { .. } = event {
+            if let Event::Backordered { .. } | Event::BackorderedTentatively { .. } | Event::BackorderedShared { .. } = event {
                 let owed = -state.levels.available();
                 prop_assert!(0 < owed && owed <= state.levels.backorder_limit as i64, "{:?}", state.levels);
             }
