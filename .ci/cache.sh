@@ -1,20 +1,53 @@
-# Sourced by .ci/run. Keeps the compiled dependencies and the binary of the last release for other checkouts on this
-# machine. A run without the cache checks the same, and takes longer. Set QUORATE_CI_CACHE to another folder, or to nothing
-# for no cache.
+# Sourced by .ci/run. Keeps the builds and the binary of the last release for other checkouts on this machine, so that
+# Cargo compiles only what differs. A run without the cache checks the same, and takes longer. Set QUORATE_CI_CACHE to
+# another folder, or to nothing for no cache.
 
 cache=${QUORATE_CI_CACHE-${XDG_CACHE_HOME:-$HOME/.cache}/quorate-ci}
 
 # Does nothing in a checkout that has builds of its own.
 restore_cache() {
-    [[ -n $cache && -e $cache/dependencies.complete && ! -e target/debug && ! -e sim/target ]] || return 0
+    [[ -n $cache && -e $cache/builds.complete && ! -e target/debug && ! -e sim/target ]] || return 0
     # `--archive` would also give this checkout the owner and the permissions of the other one.
-    rsync --recursive --links --times --hard-links "$cache/dependencies/" .
+    rsync --recursive --links --times --hard-links "$cache/builds/" .
+    restore_times
+    forget_other_checkout
+}
+
+# Cargo compiles a crate again if a source is newer than its build. So an unchanged file gets the time that it had in
+# the other checkout, and a changed file gets the present time.
+restore_times() {
+    local file
+    while IFS= read -rd '' file; do
+        if cmp --silent "$file" "$cache/sources/$file"; then
+            touch --no-create --reference "$cache/sources/$file" "$file"
+        elif [[ -f $file ]]; then
+            touch "$file"
+        fi
+    done < <(git ls-files -z)
+}
+
+# Cargo does not notice that a build has the path of another checkout.
+forget_other_checkout() {
+    local file
+    # These programs use such a path when they run.
+    while read -r file; do
+        rm -rf "${file%/out/*}"
+    done < <(find {.,sim}/target/debug/build -path '*/out/*.d' -exec \
+        grep -lE '^# env-dep:CARGO_(MANIFEST_DIR|BIN_EXE|TARGET_TMPDIR)' {} +)
+    # The generated code of Swagger UI needs the path when it is compiled again. Its time must stay.
+    while read -r file; do
+        sed "s|\"$(<"$cache/checkout")/|\"$PWD/|" "$file" >"$file.new"
+        touch --reference "$file" "$file.new"
+        mv "$file.new" "$file"
+    done < <(find {.,sim}/target/debug/build/utoipa-swagger-ui -name embed.rs)
 }
 
 save_cache() {
     [[ -n $cache ]] || return 0
     mkdir -p "$cache" || return
-    rm -f "$cache/dependencies.complete"
-    rsync --archive --hard-links --delete-excluded --filter 'merge .ci/cache.filter' ./ "$cache/dependencies" || return
-    touch "$cache/dependencies.complete"
+    rm -rf "$cache/builds.complete" "$cache/sources"
+    git ls-files -z | rsync --archive --from0 --files-from=- --ignore-missing-args ./ "$cache/sources" || return
+    rsync --archive --hard-links --delete-excluded --filter 'merge .ci/cache.filter' ./ "$cache/builds" || return
+    echo "$PWD" >"$cache/checkout"
+    touch "$cache/builds.complete"
 }
