@@ -10,11 +10,45 @@ import pytest
 CODES = "crates/http/src/api/problem/codes.rs"
 NAMES = "crates/telemetry/src/names.rs"
 DEFAULTS = {"http.size": "1.0 MiB", "http.connections_max": 512, "http.tls.key_file": None}
+ORDER = {"content": {"application/json": {"schema": {"$ref": "#/components/schemas/Order"}}}}
+OPENAPI = {
+    "tags": [{"name": "orders", "description": "Sales"}, {"name": "feed", "description": "Changes"}],
+    "paths": {
+        "/v1/orders/{id}": {
+            "put": {
+                "tags": ["orders"],
+                "summary": "Place it.",
+                "parameters": [{"name": "id", "in": "path", "required": True, "schema": {"type": "string"}}],
+                "requestBody": ORDER,
+                "responses": {"201": {"description": "Placed"} | ORDER, "400": {"$ref": "#/components/responses/Bad"}},
+                "security": [{"bearer": ["write"]}, {}],
+            }
+        },
+        "/v1/feed": {
+            "get": {"tags": ["feed"], "summary": "Read.", "responses": {"200": {"description": "It"} | ORDER}}
+        },
+    },
+    "components": {
+        "schemas": {
+            "Order": {
+                "description": "An order.",
+                "required": ["lines"],
+                "properties": {
+                    "lines": {"type": "array", "items": {"$ref": "#/components/schemas/Line"}, "maxItems": 3},
+                    "note": {"type": ["string", "null"], "maxLength": 9, "description": "Any <text>."},
+                },
+            },
+            "Line": {"oneOf": [{"enum": ["free"]}, {"properties": {"n": {"type": "integer", "minimum": 1}}}]},
+        }
+    },
+}
 FILES = {
     **{
         f"docs/reference/{name}.md": f"# {name}\n\nBy hand.\n\n<!-- Generated from here on. -->\nOld.\n"
-        for name in ["errors", "configuration", "metrics", "commands"]
+        for name in ["errors", "configuration", "metrics", "commands", "routes-shop", "routes-work", "routes-cluster"]
     },
+    "quorate dev --test --http 127.0.0.1:0": "ready: file://ROOT\n",
+    "openapi.json": json.dumps(OPENAPI),
     "docs/operate/backup.md": "# Backups\n\n## Taking one\n",
     CODES: """
 codes! {
@@ -114,7 +148,7 @@ Options:
 def root(tmp_path: Path) -> Path:
     for name, text in FILES.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
-        (tmp_path / name).write_text(text)
+        (tmp_path / name).write_text(text.replace("ROOT", str(tmp_path)))
     (tmp_path / "quorate").chmod(0o755)
     assert run(tmp_path, "--update") == ""
     return tmp_path
@@ -165,6 +199,19 @@ def test_each_metric_has_one_row(root: Path) -> None:
     )
 
 
+def test_a_route_links_its_schemas_and_each_schema_stands_once(root: Path) -> None:
+    assert page(root, "routes-shop").endswith(
+        "## Routes: orders\n\nSales.\n\n### PUT /v1/orders/{id}\n\nPlace it.\n\n"
+        "| parameter | type | meaning |\n|---|---|---|\n| `id` in the path, required | string |  |\n\n"
+        "- Role: `write`.\n- Body: [Order](#order).\n- **201** Placed: [Order](#order).\n\n"
+        "## Schemas\n\n### Line\n\nIt is one of these:\n\n- `free`.\n- An object.\n  - `n`: integer, at least 1.\n\n"
+        "### Order\n\nAn order.\n\n| field | type | meaning |\n|---|---|---|\n"
+        "| `lines`, required | list of [Line](#line), at most 3 items |  |\n"
+        "| `note` | string, at most 9 characters, or null | Any \\<text>. |\n"
+    )
+    assert page(root, "routes-cluster").endswith("- **200** It: [Order](routes-shop.md#order).\n")
+
+
 def test_a_mention_of_a_moved_section_links_its_new_page(root: Path) -> None:
     (root / "docs/operate/taking.md").write_text("# Taking\n\n## One backup\n")
     edit(root, "docs/operate/backup.md", "## Taking one", '<a id="taking-one"></a>[Here](taking.md#one-backup)')
@@ -195,6 +242,7 @@ def test_commands_are_read_in_both_layouts_of_the_help(root: Path) -> None:
         ("quorate config show --json", "1.0 MiB", "2.0 MiB", "configuration"),
         ("src/lib.rs", "A key.", "A private key.", "configuration"),
         (NAMES, "}", '    /// New.\n    pub const NEW: &str = "quorate_new", gauge();\n}', "metrics"),
+        ("openapi.json", "An order.", "A sale.", "routes-shop"),
         ("quorate backup --help", "  -h,", "      --new        New\n  -h,", "commands"),
     ],
 )

@@ -10,7 +10,7 @@ import argparse
 import sys
 from pathlib import Path
 
-from . import commands, configuration, errors, metrics, pages
+from . import commands, configuration, errors, metrics, pages, routes
 from .source import Binary, SourceError
 
 
@@ -27,6 +27,7 @@ def main() -> None:
             "configuration.md": configuration.render(root, binary),
             "metrics.md": metrics.render(root),
             "commands.md": commands.render(binary),
+            **routes.render(binary.openapi()),
         }
         differences = [pages.refresh(root, name, text, write=arguments.update) for name, text in generated.items()]
     except SourceError as error:

@@ -1,10 +1,12 @@
 """Reads the Rust source and the output of the binary."""
 
+import json
 import re
 import subprocess
+import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 # One or more lines of a doc comment.
 COMMENT = r"(?:^ *///.*\n)+"
@@ -21,6 +23,20 @@ class Binary(NamedTuple):
     def output(self, *arguments: str) -> str:
         # The environment is empty, because variables would change the defaults that the binary prints.
         return subprocess.check_output([self.path, *arguments], env={}, encoding="utf-8")
+
+    def openapi(self) -> Any:
+        """The description that a node serves."""
+        command = [str(self.path), "dev", "--test", "--http", "127.0.0.1:0"]
+        with subprocess.Popen(command, env={}, stdout=subprocess.PIPE, encoding="utf-8") as node:
+            try:
+                url = re.search(r"\w+://\S+", node.stdout.readline() if node.stdout else "")
+                if not url:
+                    raise SourceError("`quorate dev --test` has printed no address")
+                direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+                with direct.open(f"{url[0]}/openapi.json", timeout=60) as response:
+                    return json.load(response)
+            finally:
+                node.terminate()
 
 
 def rust_files(root: Path) -> Iterator[tuple[str, str]]:
