@@ -69,7 +69,7 @@ class Rollouts(unittest.TestCase):
 
     def test_the_documented_patch_prepares_a_server_side_apply(self):
         self.apply(RELEASED, OLD, "--server-side")
-        (patch,) = re.findall(r"kubectl (patch .*)", (ROOT / "docs/operate/old-releases.md").read_text())
+        (patch,) = re.findall(r"kubectl (patch .*)", (ROOT / "CHANGELOG.md").read_text())
         self.kubectl(*shlex.split(patch))
         self.apply(MANIFEST, NEW, "--server-side")
         self.assertEqual(self.get("statefulset/quorate")["spec"]["updateStrategy"], {"type": "OnDelete"})

@@ -38,7 +38,7 @@ def main() -> None:
         sys.exit(f"error: no page {', '.join(sorted(unknown))}; there are {', '.join(PAGES)}")
     began = time.monotonic()
     try:
-        environment = run_steps(installation(), ROOT, first_environment(), has_network=True)
+        environment = run_steps(installation(), ROOT, first_environment() | install_settings(), has_network=True)
     except PageError as error:
         sys.exit(f"the installation in README.md failed: {error}")
     print(f"tutorials: the installation passed in {time.monotonic() - began:.0f} s", flush=True)
@@ -75,11 +75,16 @@ def readme_steps(root: Path) -> list[Step]:
 
 
 def installs(step: Step) -> bool:
-    return isinstance(step, Commands) and ("cargo build" in step.script or "pip install" in step.script)
+    return isinstance(step, Commands) and bool(re.search("cargo (build|install)|pip install", step.script))
 
 
 def installation() -> list[Step]:
-    return [step for step in readme_steps(ROOT) if installs(step)]
+    """Adds `--debug`, as the README suggests. `tests/deploy/packages/run install` runs the command without it."""
+    steps = [step for step in readme_steps(ROOT) if installs(step)]
+    for step in steps:
+        if isinstance(step, Commands):
+            step.script = step.script.replace("cargo install", "cargo install --debug")
+    return steps
 
 
 def steps_of(name: str, root: Path = ROOT) -> list[Step]:
@@ -94,6 +99,12 @@ def steps_of(name: str, root: Path = ROOT) -> list[Step]:
 def first_environment() -> dict[str, str]:
     """The environment of a reader who has set nothing for Quorate."""
     return {name: value for name, value in os.environ.items() if not name.startswith("QUORATE_")}
+
+
+def install_settings() -> dict[str, str]:
+    """These keep the installed program out of the user's own folder of programs."""
+    root = ROOT / "target/installed"
+    return {"CARGO_INSTALL_ROOT": str(root), "PATH": f"{root}/bin:{os.environ['PATH']}"}
 
 
 def app_settings() -> dict[str, str]:
