@@ -1,4 +1,6 @@
 //! The certificate authorities and the internal addresses that this node trusts.
+//!
+//! No authorities are built into the program, because such a list would become outdated.
 
 use super::Range;
 use serde::{Deserialize, Serialize};

@@ -45,7 +45,7 @@ pub struct ReceiptView {
     verdict: Verdict,
     /// The node that responds.
     node: Option<u64>,
-    /// The nodes that hold a replica of the shard; empty if there is no such shard, or if a move has replaced it.
+    /// The nodes that hold a replica of the shard; empty if there is no such shard, or if resharding has replaced it.
     replicas: Vec<u64>,
     /// The last entry that this node's replica has applied.
     applied_index: Option<u64>,
@@ -69,7 +69,7 @@ impl From<ReceiptStatus> for ReceiptView {
         let found = |place: LogPlace| FoundView { term: place.term, entry_hash: format!("{:08x}", place.entry_hash) };
         Self {
             receipt: status.receipt.to_string(),
-            // A receipt names a group, whose number differs from its shard's after a move to more shards.
+            // A receipt names a group, whose number differs from its shard's after resharding.
             shard: GroupId(shard.0).shard(),
             term,
             index,
@@ -86,8 +86,8 @@ impl From<ReceiptStatus> for ReceiptView {
 
 /// Check a receipt against this node's replica.
 ///
-/// A write is proven once a majority of `replicas` confirms its receipt. `quorate verify` asks all of them.
-/// A receipt from before a move to more shards is `forgotten`.
+/// A write is proven once a majority of `replicas` confirms its receipt. `quorate verify` asks all of them. A receipt
+/// from before resharding is `forgotten`.
 #[utoipa::path(
     get, operation_id = "check_receipt", path = "/admin/v1/receipts/{receipt}", tag = "administration",
     params(("receipt" = String, Path, description = "The `x-receipt` of a write", example = "3-2-1047-9c0b7e11")),

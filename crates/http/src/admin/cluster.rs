@@ -53,7 +53,7 @@ pub struct StatusWithLinks {
     /// An operator's hold. No value if the cluster takes writes.
     #[schema(inline)]
     hold: Option<SeenHold>,
-    /// The number of shards after the move in progress. No value without a move.
+    /// The number of shards after the resharding in progress. No value if there is none.
     growing_to: Option<u16>,
     /// Advice about the cluster that is no failure, for people.
     warnings: Vec<String>,
@@ -181,7 +181,7 @@ fn too_many_nodes(nodes: usize, shards: &[ShardStatus]) -> Option<String> {
         let warning = format!("the cluster has {nodes} nodes, but its shards can have only {} owners", shards.len());
         match suggested_shards(nodes, shards.len()) {
             Some(more) => {
-                format!("{warning}; to use all nodes, move to more shards: `{} grow --shards {more}`", program::name())
+                format!("{warning}; to use all nodes, reshard the cluster: `{} grow --shards {more}`", program::name())
             }
             None => warning,
         }
@@ -267,7 +267,7 @@ impl From<RemoveError> for Problem {
 
 /// List the shards, as this node sees them.
 ///
-/// During a move to more shards, the list has only the shards that serve requests.
+/// During resharding, the list has only the shards that serve requests.
 #[utoipa::path(
     get, operation_id = "list_shards", path = "/admin/v1/shards", tag = "administration",
     responses((status = 200, description = "The shards", body = List<ShardStatus>))

@@ -1,4 +1,4 @@
-//! The routes that move the cluster to more shards while it runs.
+//! The routes that reshard the cluster while it runs.
 
 use crate::{
     api::{
@@ -21,43 +21,43 @@ pub fn routes() -> Routes {
     routes![growth, grow, cancel]
 }
 
-/// Begins a move to more shards, or checks one.
+/// Begins resharding, or checks that it is possible.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(example = json!({"shards": 48, "dry_run": true}))]
 pub struct SetGrowth {
-    /// The number of shards after the move: a multiple of the present number.
+    /// The number of shards after the resharding: a multiple of the present number.
     #[schema(minimum = 1, maximum = 1024)]
     shards: u16,
-    /// `true` only checks the move. The response then has a `plan`.
+    /// `true` only checks the resharding. The response then has a `plan`.
     #[serde(default)]
     dry_run: bool,
 }
 
-/// The number of shards, and the move to more of them.
+/// The number of shards, and the state of resharding.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Growth)]
 pub struct GrowthView {
     /// Number of shards that serve requests.
     shards: u16,
-    /// The move in progress. No value if there is none.
+    /// The resharding in progress. No value if there is none.
     #[serde(rename = "move")]
     #[schema(inline)]
     moving: Option<MoveView>,
-    /// The reason why the last move was cancelled. It stays until the next move begins.
+    /// The reason why the last resharding was cancelled. It stays until the next resharding begins.
     cancelled: Option<String>,
-    /// The needs of the move. Only the response to a dry run has this field.
+    /// The needs of the resharding. Only the response to a dry run has this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(inline)]
     plan: Option<PlanView>,
 }
 
-/// A move to more shards.
+/// A resharding in progress.
 #[derive(Serialize, ToSchema)]
 struct MoveView {
-    /// Number of shards after the move.
+    /// Number of shards after the resharding.
     shards: u16,
-    /// The time at which the move began.
+    /// The time at which the resharding began.
     #[schema(format = DateTime)]
     began_at: String,
     #[schema(inline)]
@@ -70,11 +70,11 @@ struct MoveView {
     rows_estimated: Option<u64>,
     /// Number of log entries whose changes the new shards lack.
     backlog: u64,
-    /// The reasons why the move waits, for people.
+    /// The reasons why the resharding waits, for people.
     problems: Vec<String>,
 }
 
-/// The step that a move has reached.
+/// The step that a resharding has reached.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 enum StepView {
@@ -84,18 +84,18 @@ enum StepView {
     Switching,
 }
 
-/// The needs of a move.
+/// The needs of a resharding.
 #[derive(Serialize, ToSchema)]
 struct PlanView {
-    /// Number of shards before the move.
+    /// Number of shards before the resharding.
     from: u16,
-    /// Number of shards after the move.
+    /// Number of shards after the resharding.
     to: u16,
-    /// Empty if the cluster has this number of shards, or if this move is in progress.
+    /// Empty if the cluster has this number of shards, or if this resharding is in progress.
     members: Vec<NeedsView>,
 }
 
-/// The resources that a move to more shards needs on one member.
+/// The resources that a resharding needs on one member.
 #[derive(Serialize, ToSchema)]
 #[schema(as = MemberNeeds)]
 struct NeedsView {
@@ -106,42 +106,42 @@ struct NeedsView {
     replicas: usize,
     /// False if the member did not answer. Its disk and memory were then not checked.
     checked: bool,
-    /// The free disk space that the move needs.
+    /// The free disk space that the resharding needs.
     disk_needed_bytes: u64,
     /// The member's free disk space. No value if it is unknown.
     disk_free_bytes: Option<u64>,
-    /// The least `node.memory_max` that suffices during the move.
+    /// The least `node.memory_max` that suffices during the resharding.
     memory_needed_bytes: u64,
     /// The member's `node.memory_max`. No value if it is unset or unknown.
     memory_max_bytes: Option<u64>,
 }
 
-/// Read the number of shards, and the progress of a move to more shards.
+/// Read the number of shards, and the progress of a resharding.
 #[utoipa::path(
     get, operation_id = "read_growth", path = "/admin/v1/growth", tag = "administration",
-    responses((status = 200, description = "The shards and the move", body = GrowthView))
+    responses((status = 200, description = "The shards and the resharding", body = GrowthView))
 )]
 pub async fn growth(State(api): State<Api>, uri: Uri) -> Result<Json<GrowthView>, Problem> {
     Params::none(&uri)?;
     Ok(Json(api.cluster.growth().await?.into()))
 }
 
-/// Move the cluster to more shards while it runs.
+/// Reshard the cluster to more shards while it runs.
 ///
-/// Responds once the move has begun. The cluster then copies its data in the background, and switches to the new
-/// shards with a short pause. At the switch, consumers of the feed must start over, and receipts become `forgotten`.
-/// Repeating the request changes nothing, unless the move was cancelled: then it begins again. It is refused with 409
-/// during another move, and if a member lacks disk space or memory.
+/// Responds once the resharding has begun. The cluster then copies its data in the background, and switches to the new
+/// shards with a short pause. At the switch, the feed's cursors get successors, and receipts become `forgotten`.
+/// Repeating the request changes nothing, unless the resharding was cancelled: then it begins again. It is refused with
+/// 409 during another resharding, and if a member lacks disk space or memory.
 #[utoipa::path(
     put, operation_id = "grow", path = "/admin/v1/growth", tag = "administration",
     request_body = SetGrowth,
     responses(
-        (status = 200, description = "The move has begun or has ended, or the dry run has passed", body = GrowthView),
+        (status = 200, description = "Resharding has begun or ended, or the dry run has passed", body = GrowthView),
         (status = 409, response = ProblemResponse),
     )
 )]
 pub async fn grow(change: Change<SetGrowth>) -> Result<Json<GrowthView>, Problem> {
-    change.conditions.refuse_version("a move has no version")?;
+    change.conditions.refuse_version("resharding has no version")?;
     let (api, SetGrowth { shards, dry_run }) = (change.api, change.value);
     if dry_run {
         let plan = api.cluster.plan_growth(shards).await?;
@@ -152,14 +152,14 @@ pub async fn grow(change: Change<SetGrowth>) -> Result<Json<GrowthView>, Problem
     read_after_change(&api).await
 }
 
-/// Cancel the move to more shards.
+/// Cancel the resharding.
 ///
-/// A move can be cancelled until its switch. The old shards stay as they are, and the nodes delete the copy. Repeating
-/// the request changes nothing. Otherwise it is refused with 409 if no move is in progress.
+/// A resharding can be cancelled until its switch. The old shards stay as they are, and the nodes delete the copy.
+/// Repeating the request changes nothing. Otherwise it is refused with 409 if no resharding is in progress.
 #[utoipa::path(
     delete, operation_id = "cancel_growth", path = "/admin/v1/growth", tag = "administration",
     responses(
-        (status = 200, description = "The move is cancelled", body = GrowthView),
+        (status = 200, description = "Resharding is cancelled", body = GrowthView),
         (status = 409, response = ProblemResponse),
     )
 )]
@@ -172,7 +172,7 @@ pub async fn cancel(State(api): State<Api>, uri: Uri) -> Result<Json<GrowthView>
 /// A failure here must not be a 503, which tells a client that nothing has happened.
 async fn read_after_change(api: &Api) -> Result<Json<GrowthView>, Problem> {
     let present = api.cluster.growth().await.map_err(|error| {
-        let detail = format!("the request was accepted, but the state of the move cannot be read: {error}");
+        let detail = format!("the request was accepted, but the state of the resharding cannot be read: {error}");
         Problem::new(Code::OutcomeUnknown, detail).retry_after(1)
     })?;
     Ok(Json(present.into()))

@@ -3,6 +3,9 @@
 //!
 //! A body can use at most as much of the shared memory as remains free. So stalled bodies never take all
 //! of it, and there is always room for the next small one.
+//!
+//! A body never waits for memory, because everybody would then wait for the slowest sender. A minimum upload rate would
+//! refuse clients on slow lines.
 
 pub use super::memory::Memory;
 

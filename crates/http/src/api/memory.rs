@@ -7,6 +7,13 @@
 //! | heads | the requests of HTTP/2, of which one connection can have many | the request is refused |
 //!
 //! They are separate, because a request keeps its head and its body while it waits for the memory to work on them.
+//!
+//! A complete request can wait, because the node itself soon ends the work of the others. It waits only while it holds
+//! no memory for work, so no two requests wait for each other.
+//!
+//! The size of a read is unknown in advance, and reserving the largest size would allow only a few reads at a time. So
+//! a read counts its data as it arrives, and begins again with a reservation if the budget is full. A counting
+//! allocator would be exact, but it cannot refuse a request, and it would slow down every allocation.
 
 use super::problem::{Code, Problem};
 use axum::{extract::Request, http::Version};

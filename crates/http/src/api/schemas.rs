@@ -61,7 +61,7 @@ pub struct ProblemResponse {
     needs: Option<String>,
     /// With `forbidden`: the role of the token.
     role: Option<String>,
-    /// With `feed-reset` after a move to more shards: the `part` and the `cursor` of each place at which the feed goes on.
+    /// With `feed-reset` after resharding: the `part` and the `cursor` of each place at which the feed goes on.
     successors: Option<Value>,
     /// With `overloaded` from the list of orders: the value of `starting_after` with which the search continues.
     starting_after: Option<String>,

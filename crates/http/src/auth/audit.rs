@@ -7,6 +7,8 @@
 //!
 //! A client cannot avoid its line by hanging up. A change of an order or a payment even goes on without its client, so that
 //! the line has the real outcome.
+//!
+//! A line is written at the end of its request, so a node that crashes during the request writes none.
 
 mod amount;
 mod kind;

@@ -2,6 +2,9 @@
 //!
 //! The names matter because of DNS rebinding: another site can make its own name point to 127.0.0.1. A browser then lets
 //! that site's pages use the node, but it still sends their name in `Host`.
+//!
+//! The node's start refuses an open node, and the loading of its configuration does not: a program may add its tokens
+//! in between, and `config show` must work.
 
 use super::access::{self, Access};
 use crate::{

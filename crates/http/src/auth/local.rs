@@ -1,4 +1,7 @@
 //! Administration without access tokens: only for requests from the node's own machine.
+//!
+//! Refusing all administration without tokens would make a new user need a token for the first `quorate status`. A
+//! separate port for it would be one more address to publish and to protect.
 
 use crate::api::problem::{Code, Problem};
 use axum::{

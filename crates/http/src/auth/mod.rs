@@ -15,6 +15,10 @@
 //! Invariants: requests are compared only as digests; a token is never shown; tokens that
 //! cannot be used let nobody in, unless others were in use before. Without tokens there is no such check,
 //! and `closed` and `local` keep other machines out.
+//!
+//! An unknown token waits up to 3 s for that confirmation. One read at the catalog's owner serves all waiting requests,
+//! with 10 ms between two reads, so guessing costs the cluster little. Clients that guess are not slowed down: that
+//! would hit all clients behind one proxy, and a long token cannot be guessed.
 
 #[doc(hidden)]
 pub mod access;

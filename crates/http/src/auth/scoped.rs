@@ -1,4 +1,6 @@
 //! The routes that a token with scopes may use. Each app declares its own, and all others refuse such a token.
+//!
+//! The feed is not filtered by scopes, because the cursor of a snapshot would still show the ids of other documents.
 
 use crate::api::{
     extract::Params,

@@ -144,7 +144,7 @@ function sentence(type, data) {
   return `Fault ${data.change}: ${words(data.kind).toLowerCase()}`;
 }
 
-// ---- a move to more shards
+// ---- resharding
 
 const growthReads = { latest: {}, pending: null };
 
@@ -162,7 +162,7 @@ async function readGrowth() {
 function showGrowth(node, { value, error }) {
   if (value?.move) return showMove(value.shards, value.move);
   if (error && node.growing_to) return card(`Move to ${node.growing_to} shards`, problem(error));
-  return value?.cancelled ? card("The last move to more shards was cancelled", h("p", { class: "notice warn" }, value.cancelled)) : null;
+  return value?.cancelled ? card("The last resharding was cancelled", h("p", { class: "notice warn" }, value.cancelled)) : null;
 }
 
 function showMove(from, move) {

@@ -113,9 +113,10 @@ enum Include {
             description = "Published types, with commas between them. By default all."),
         ("include" = Option<String>, Query, pattern = "^(events|state)(,(events|state))*$", example = "events,state"),
         ("limit" = Option<u64>, Query, minimum = 1, maximum = 1000,
-            description = "By default 100. A page also ends at 1 MiB."),
+            description = "By default 100. A page also ends at 1 MiB, or after 500 ms of reading."),
         ("wait" = Option<String>, Query, example = "100ms",
-            description = "The time to wait for a first change, up to `60s`. A number means seconds."),
+            description = "The time to wait for a first change, up to `60s`. A number means seconds. \
+                A request does not wait during a snapshot, or while its node is stopping."),
     ),
     responses(
         (status = 200, description = "A page of changes", body = PageView),
@@ -153,7 +154,7 @@ fn reset(successors: &[(ShardId, FeedCursor)]) -> Problem {
         return FeedError::Reset.into();
     }
     let shown = successors.iter().map(|(shard, cursor)| json!({"part": shard.0, "cursor": cursor.to_string()}));
-    Problem::new(Code::FeedReset, "the cluster has moved to more shards; go on with each cursor in `successors`")
+    Problem::new(Code::FeedReset, "the cluster has been resharded since; go on with each cursor in `successors`")
         .with("successors", shown.collect())
 }
 

@@ -33,7 +33,7 @@ pub fn admin_routes() -> Routes {
 #[serde(deny_unknown_fields)]
 #[schema(example = json!({"types": ["order", "payment", "stock"], "retention": "7d"}))]
 pub struct SetFeed {
-    /// The published types. An empty list turns the feed off.
+    /// The published types. An empty list turns the feed off, and deletes its stored changes.
     types: Vec<String>,
     /// The time for which changes are kept, from `"1s"` to `"366d"`.
     #[schema(default = "7d")]

@@ -1,4 +1,4 @@
-//! Chooses the requests that a node may refuse in a rush. This is the only place that decides it.
+//! Chooses the requests that a node may refuse under overload. This is the only place that decides it.
 
 use crate::api::{body, problem::Problem};
 use axum::{

@@ -29,7 +29,7 @@ const SKU: &str = r"^[^\u0000-\u001f\u007f-\u009f]+$";
 const KEY: &str = r#"^([!#-~][!-~]{0,254}|"([!#-\[\]-~]|\\["\\]){1,255}")$"#;
 /// `*`, or a list of entity tags.
 const TAG: &str = r#"^(\*|(W/)?"[!#-~]*"(, *(W/)?"[!#-~]*")*)$"#;
-/// A receipt: group, term, index and hash. After the last possible move to more shards, a group is below 25,600.
+/// A receipt: group, term, index and hash. After the last possible resharding, a group is below 25,600.
 const RECEIPT: &str = "^(0|[1-9][0-9]{0,3}|[12][0-9]{4})-(0|[1-9][0-9]{0,17})-(0|[1-9][0-9]{0,17})-[0-9a-f]{8}$";
 /// Responses with these statuses say when to retry.
 const PASSING: [u16; 4] = [429, 503, 504, 507];

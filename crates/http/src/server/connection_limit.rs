@@ -1,5 +1,7 @@
 //! Limits the number of open connections. At the limit, a new connection replaces the one that
 //! has been idle for longest. A connection with a request in progress is never replaced.
+//!
+//! So clients that send nothing cannot lock others out.
 
 use std::{
     collections::HashMap,

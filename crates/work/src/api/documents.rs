@@ -239,11 +239,28 @@ pub async fn delete(
 
 /// List the documents of a collection by id, or find some by an index.
 ///
-/// A query has a parameter `eq.<field>=<value>` for each leading field of an index, such as `eq.status=open`. A value is
-/// JSON if it parses as JSON, and otherwise text. In its place, `in.<field>` takes a JSON array of up to 100 values, such
-/// as `in.status=["open","paid"]`. `order` names the last field of the index, and `prefix` and the bounds apply to that
-/// field. A field can also be the entry's own `id`, `created_at` or `updated_at`. The owners of all shards must answer a query
-/// or a count, whatever `consistency` is.
+/// A query has a parameter `eq.<field>=<value>` for each leading field of an index, such as `eq.status=open`. A value
+/// is JSON if it parses as JSON, and otherwise text. In its place, `in.<field>` takes a JSON array of up to 100 values,
+/// such as `in.status=["open","paid"]`. `order` names the last field of the index, and `prefix` and the bounds apply to
+/// that field. A field can also be the entry's own `id`, `created_at` or `updated_at`. The owners of all shards must
+/// answer a query or a count, whatever `consistency` is.
+///
+/// Several fields can have `in`, if their values have at most 1,000 combinations. Without `order`, the fields of the
+/// index that have no value in the query sort the result, and then the ids. Bounds and `prefix` need `order`, unless
+/// all indexes of the collection end in one field, or in one that has a value in the query. Both bounds must be of the
+/// same kind, and a number may have 96 significant digits. A prefix or a text bound also finds times by their spelling,
+/// but reads up to two days of further documents for that.
+///
+/// `fields` takes up to 100 fields, which need no index. In an array of objects, `lines.sku` keeps the `sku` of each
+/// element, and an element without it becomes `{}`.
+///
+/// A count ignores `limit` and `fields`, and refuses `starting_after`. It counts a document once if the document
+/// matches throughout. It gets 429 if a shard needs more than 5 s, or has more than 1.5 million matches or 20,000 due
+/// timers.
+///
+/// `starting_after` takes an entry's `cursor` or its `id`. An id stands for the present position of its document, so it
+/// can get 400 after a deletion. A cursor has only the first 1,000 bytes of a text. So after its document has changed,
+/// the next page can repeat documents whose texts share those bytes.
 #[utoipa::path(
     get, operation_id = "list_documents", path = "/v1/documents/{collection}", tag = "documents",
     params(("collection" = String, Path, example = "users"), parameters::QueryParams, PageParams, ConsistencyParam),

@@ -39,8 +39,9 @@ pub struct DeletedTask {
 
 /// Run a failed task again.
 ///
-/// It gets all its attempts again, and as much time as it had at first. Its dead letter is discarded. 409 if the task has
-/// not failed, or if another task has its `unique_key`.
+/// It gets all its attempts again, and as much time as it had at first. Its dead letter is discarded. 409 if the task
+/// has not failed, if it reports to a workflow, an actor or a job, or if another task has its `unique_key`. In the last
+/// case, an operator's retry of the dead letter makes a new dead letter, whose error names the other task.
 #[utoipa::path(
     post, operation_id = "retry_task", path = "/v1/tasks/{id}/retry", tag = "tasks",
     params(("id" = String, Path, example = "tsk_mail.6h303vaz912sekgbtnhkqjstc6"), WriteHeaders),
@@ -85,7 +86,8 @@ async fn required_version(api: &Api, id: &str, condition: &Condition) -> Result<
 
 /// Delete a task that has ended, with its payload and result.
 ///
-/// Its dead letter stays. 409 if the task has not ended.
+/// Its dead letter stays, with a copy of the payload. The status is 409 if the task has not ended, or if it reports to
+/// a workflow, an actor or a job.
 #[utoipa::path(
     delete, operation_id = "delete_task", path = "/v1/tasks/{id}", tag = "tasks",
     params(("id" = String, Path, example = "tsk_mail.6h303vaz912sekgbtnhkqjstc6"), WriteHeaders),

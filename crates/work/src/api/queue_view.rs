@@ -49,7 +49,8 @@ pub struct QueueView {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, format = DateTime)]
     pub oldest_queued_at: Option<Option<String>>,
-    /// Those that have a task, or were seen in the last minute. At most 1,000.
+    /// Those that have a task, or were seen in the last minute. The list has at most 1,000, and fewer if the shard has
+    /// more than 32 queues.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub workers: Option<Vec<WorkerView>>,
@@ -61,7 +62,7 @@ pub struct QueueView {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub handed_back_reason: Option<Option<String>>,
-    /// True until a purge has finished.
+    /// True until the route `purge` has cancelled all waiting tasks.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub purging: Option<bool>,

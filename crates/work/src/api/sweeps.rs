@@ -38,13 +38,14 @@ pub struct AcceptedSweep {
 
 /// Cancel all scheduled and queued tasks of a queue.
 ///
-/// None of them is leased after the answer. Running tasks and later ones are left alone. The queue shows `purging` until
-/// all are cancelled, also through a failover.
+/// None of them is leased after the answer. It leaves running tasks alone, and those that are enqueued or retried
+/// later. The queue shows `purging` until all are cancelled, also through a failover. A shard does this for 4 queues at
+/// a time, and the others wait.
 #[utoipa::path(
     post, operation_id = "purge_queue", path = "/v1/queues/{queue}/purge", tag = "tasks",
     params(("queue" = String, Path, example = "mail"), KeyHeader),
     request_body(content = Option<Nothing>, example = json!({})),
-    responses((status = 202, description = "The purge has begun", body = AcceptedSweep)),
+    responses((status = 202, description = "The cancellation has begun", body = AcceptedSweep)),
 )]
 pub async fn purge(
     Path(name): Path<String>,
@@ -56,7 +57,8 @@ pub async fn purge(
 /// Run all failed tasks of a queue again.
 ///
 /// Each is retried once, as by `POST /v1/tasks/{id}/retry`; one that this would refuse stays failed. The queue shows
-/// `retrying_failed` until the end, also through a failover.
+/// `retrying_failed` until the end, also through a failover. A shard does this for 4 queues at a time, and the others
+/// wait.
 #[utoipa::path(
     post, operation_id = "retry_failed_tasks", path = "/v1/queues/{queue}/retry-failed", tag = "tasks",
     params(("queue" = String, Path, example = "mail"), KeyHeader),

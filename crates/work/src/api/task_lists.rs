@@ -26,7 +26,9 @@ pub fn routes() -> Routes {
 
 /// List tasks, newest first.
 ///
-/// `queue` and `status` can be combined. Ended tasks are listed until they are deleted.
+/// `queue` and `status` can be combined. Ended tasks are listed until they are deleted. A task whose deadline has just
+/// passed is missing from the lists by `status` until the cluster has stored its failure. A list spends at most 5 s on
+/// skipping expired tasks. The page is then shorter, or the status is 429 if it would be empty.
 #[utoipa::path(
     get, operation_id = "list_queue_tasks", path = "/v1/tasks", tag = "tasks",
     params(TaskFilters, PageParams, ConsistencyParam),

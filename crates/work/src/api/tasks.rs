@@ -52,7 +52,14 @@ impl From<Refused> for Problem {
 /// is 200 with that one.
 ///
 /// The header `idempotency-key-prefix` has a beginning for the keys of later tasks in this queue. A request with such a
-/// key takes one log entry instead of two.
+/// key takes one log entry instead of two. Such a key also determines the task's id, which is `tsk_QUEUE.` and a hash.
+/// The hash is BLAKE3's `derive_key` with the context `quorate 2026 entity id from idempotency key`, of the text `keys`
+/// and the key, each after its length in 8 little-endian bytes. Its first 16 bytes are written as a big-endian number,
+/// with 26 digits of Crockford's base 32 in lower case.
+///
+/// A request that is repeated with its key gets the status of the first response, even if the task has been deleted
+/// since, or if the request names other hooks. If the first response showed an existing task with the `unique_key`, the
+/// repeated one shows that task as it is now, or as it was at first if it has been deleted.
 #[utoipa::path(
     post, operation_id = "enqueue_task", path = "/v1/tasks", tag = "tasks", params(KeyHeader),
     request_body = EnqueueTask,
@@ -214,6 +221,11 @@ async fn until_ended(api: &Api, id: &str, mut found: Snapshot<tasks::State>, wai
 ///
 /// A running attempt is not interrupted, but its result is refused. It counts against the queue's limits of concurrency
 /// until its worker reports, or its lease ends. Cancelling again is 200, too.
+///
+/// The same holds for an attempt that a deadline or an erasure ends. After a deadline, it counts for at most the
+/// queue's `lease`. The first `extend` after the end is refused. Each further one is refused, too, but keeps the
+/// attempt counted for the time that it asks for. A new owner of the queue also looks for such attempts among the
+/// newest 1,024 cancelled and 1,024 failed tasks, and counts each for the queue's `lease` after its end.
 #[utoipa::path(
     post, operation_id = "cancel_task", path = "/v1/tasks/{id}/cancel", tag = "tasks",
     params(("id" = String, Path, example = "tsk_mail.6h303vaz912sekgbtnhkqjstc6"), WriteHeaders),

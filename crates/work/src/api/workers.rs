@@ -97,6 +97,11 @@ impl From<LeasedTask> for LeasedTaskView {
 /// Lease tasks of a queue, and wait until there is one.
 ///
 /// A leased task goes to no other worker until the lease ends. Complete it, fail it or extend the lease before that.
+/// The list is empty if no task comes in time, or if the node stops. While new tasks arrive within 2 ms of each other,
+/// a waiting request collects up to `max` of them, for at most 20 ms.
+///
+/// A waiting request with an `Idempotency-Key` can be given tasks even after its node has died. Send it again with the
+/// same key to get those tasks, except for any that have been deleted.
 #[utoipa::path(
     post, operation_id = "lease_tasks", path = "/v1/queues/{queue}/lease", tag = "workers",
     params(("queue" = String, Path, example = "mail"), KeyHeader),
@@ -245,8 +250,11 @@ pub async fn extend(Path(id): Path<String>, task: Change<ExtendTask>) -> Result<
 
 /// Return a task that was not started.
 ///
-/// The task goes back to its queue at once, and the attempt does not count. With a `reason`, it is handed back: it pauses
-/// for 0.5 to 30 s, so that another worker can get it.
+/// The task goes back to its queue at once, and the attempt does not count. With a `reason`, it is handed back: it
+/// pauses for 0.5 to 30 s, so that another worker can get it. The pause is a tenth of the time since the task was first
+/// handed back.
+///
+/// The lease does not count against `rate_per_second`, unless a later lease has begun or the queue has a new owner.
 #[utoipa::path(
     post, operation_id = "release_task", path = "/v1/tasks/{id}/release", tag = "workers",
     params(("id" = String, Path, example = "tsk_mail.6h303vaz912sekgbtnhkqjstc6"), WriteHeaders),

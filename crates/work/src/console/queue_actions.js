@@ -35,7 +35,7 @@ function askToPurge(queue, change) {
     title: (seen) => `Purge ${count(waitingOf(seen), "waiting task")} of ${seen.name}?`, confirm: "Purge", isDanger: true,
     seen: queue, read: () => readQueue(queue.name), versionOf: null, factsOf: waitingOf, isPossible: (seen) => waitingOf(seen) > 0,
     content: h("p", {}, "All tasks that are scheduled or queued when you confirm are cancelled. Running tasks go on. This cannot be undone."),
-    act: () => change().then(() => notify("The queue is being purged.")),
+    act: () => change().then(() => notify("The waiting tasks are being cancelled.")),
   });
 }
 

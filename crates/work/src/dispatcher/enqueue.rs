@@ -102,7 +102,7 @@ impl Enqueuer {
         let Enqueue { queue, tasks, idempotency } = request;
         let (purge_bound, _enqueuing) =
             self.tracker.with_queue(&queue, |open| (open.purge_bound, open.gathering.enqueue(tasks.len())))?;
-        // The owner that began the purge may have had a clock that was ahead.
+        // The owner that began to cancel the waiting tasks may have had a clock that was ahead.
         self.sequence.fetch_max(purge_bound, Ordering::AcqRel);
         let cluster = self.commands.cluster()?;
         // The index learns of new settings only after they are acknowledged, so they are read from the queue itself.

@@ -3,6 +3,8 @@
 //! Each log entry has a fixed cost. If each task were leased and completed alone, a client that enqueues one after
 //! the other would compete with two more entries for each. So a worker's request waits a little, but only while more tasks
 //! keep coming. The first task after a pause is leased at once, and so is a backlog.
+//!
+//! A fixed pause would slow down a client that waits for each result.
 
 use parking_lot::Mutex;
 use std::{sync::Arc, time::Duration};

@@ -36,7 +36,8 @@ use tokio::{sync::Notify, time::Instant};
 pub const LEASED_MAX: usize = 100_000;
 /// Maximum size of the payloads in one answer.
 const LEASE_BYTES_MAX: usize = 512 << 10;
-/// Maximum number of tasks that are skipped while the index is locked: they are purged, or past their deadline.
+/// Maximum number of tasks that are skipped while the index is locked: a sweep cancels them, or they are past their
+/// deadline.
 const SKIP_STEP: usize = 256;
 const READ_STEP: usize = 1024;
 /// A new owner looks for attempts that still run among so many of the newest cancelled tasks, and of the failed ones.
@@ -53,7 +54,8 @@ pub struct OpenQueue {
     /// True if its rows were read before.
     was_read: bool,
     pub settings: Settings,
-    /// The bound of the unfinished purge; 0 if there is none. Tasks below it are not leased any more.
+    /// The bound of the unfinished sweep that cancels the waiting tasks; 0 if there is none. Tasks below it are not
+    /// leased any more.
     pub purge_bound: u64,
     /// The tasks without a key.
     ready: Window,
@@ -193,11 +195,11 @@ impl OpenQueue {
         self.changed.notify_one();
     }
 
-    /// Reads the settings and the purge, and lets a worker look again.
+    /// Reads the settings and the sweep, and lets a worker look again.
     pub fn configure(&mut self, shard: &OwnedShard, name: &str) -> Result<(), Unavailable> {
         self.read_settings(shard, name)?;
         let bound = shard.look::<Sweeps, _>(name, |bounds| bounds.get(&Kind::Purge).copied())?.flatten().unwrap_or(0);
-        // A task that came back from its worker during a purge may have been skipped here, and missed by the purge.
+        // A task that came back from its worker during a sweep may have been skipped here, and missed by the sweep.
         self.is_read &= bound >= self.purge_bound;
         self.purge_bound = bound;
         self.changed.notify_one();

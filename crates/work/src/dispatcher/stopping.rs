@@ -5,6 +5,8 @@
 //!
 //! Each has a [note](super::notes) for the next owner. That owner also looks among the newest ended tasks, because the last
 //! one may have been lost before it wrote a note.
+//!
+//! The task cannot hold the note, because it may be deleted or retried meanwhile.
 
 use super::{
     Dispatcher, Request,

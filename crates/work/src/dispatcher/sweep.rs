@@ -1,7 +1,10 @@
-//! Runs the sweeps of the shard's queues: purges, and retries of all failed tasks.
+//! Runs the sweeps of the shard's queues, which cancel all waiting tasks or retry all failed ones.
 //!
 //! A sweep reads a list of tasks in steps, and sends each a command with its bound. It stores no position:
 //! a task that is done has left the list, so the next owner begins again with those that are left.
+//!
+//! Waiting tasks are cancelled and not deleted. So clients that wait for them get a response, and a repeated batch
+//! still finds its tasks.
 
 use super::{
     Dispatcher, Refused, Reply, Request,
@@ -74,7 +77,7 @@ impl Sweeper {
         let begin = Command::Begin { kind, bound };
         let options = AskOptions { idempotency, ..AskOptions::default() };
         let answer = self.commands.cluster()?.entity::<Sweeps>(queue.as_str()).ask_with(begin, options).await?;
-        // No purged task is leased after the answer.
+        // No task that the sweep cancels is leased after the answer.
         self.tracker.index.lock().configure(&self.tracker.shard, &queue)?;
         Ok(Begun { at_ms: answer.reply, replayed: answer.replayed, receipt: answer.receipt })
     }
@@ -137,8 +140,8 @@ impl Sweeper {
         Ok(())
     }
 
-    /// False for a queued task that came after the purge. New ones join the end of their list, and the purge must pass
-    /// them faster than they come. Only those are read here, because the command would read the task again.
+    /// False for a queued task that came after the sweep began. New ones join the end of their list, and the sweep must
+    /// pass them faster than they come. Only those are read here, because the command would read the task again.
     fn may_be_purged(&self, queued: &Place, bound: u64) -> bool {
         queued.order.saturating_mul(1000) < bound
             || self.tracker.shard.look::<Task, _>(&queued.id, |task| task.is_purged_by(bound)) != Ok(Some(false))

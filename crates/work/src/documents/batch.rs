@@ -1,6 +1,9 @@
 //! Stores many documents at the owner of their shard.
 //!
 //! The documents cross the network in one message, and reach the shard together, so they share log entries.
+//!
+//! Each is still an ordinary write, so indexes and the feed need nothing special. The owner drops their entities from
+//! memory once they are stored, so that they do not displace those in use.
 
 use super::{Command, Document, Reply};
 use futures::{StreamExt as _, stream};

@@ -1,4 +1,7 @@
 //! JSON Patch (RFC 6902). The crate `json-patch` reads the operations, and changes a [`Tree`] of the document.
+//!
+//! The document's entity applies the patch, so concurrent patches need no retries. The operation `test` is implemented
+//! here, because the tree keeps values as their text.
 
 mod tree;
 

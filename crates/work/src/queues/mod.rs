@@ -30,7 +30,8 @@ pub struct Settings {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 100_000)]
     pub concurrency_per_key: Option<u32>,
-    /// Maximum number of leases that begin per second, in the whole cluster; `null`: no limit.
+    /// Maximum number of leases that begin per second, in the whole cluster; `null`: no limit. Up to a tenth of this
+    /// number may begin at once.
     #[schema(minimum = 0.000_001, maximum = 1_000_000)]
     pub rate_per_second: Option<f64>,
     /// Duration of a lease for workers that do not ask for one; `null`: 60 s.

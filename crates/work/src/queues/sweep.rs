@@ -1,4 +1,4 @@
-//! Sweeps: the purge of a queue, and the retry of its failed tasks.
+//! Sweeps: the cancellation of a queue's waiting tasks (`purge`), and the retry of its failed tasks.
 //!
 //! This entity only stores that a sweep has begun and not finished. The dispatcher does the work, so the next owner of
 //! the shard continues it.

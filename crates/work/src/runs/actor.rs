@@ -1,4 +1,7 @@
 //! The decisions of an actor.
+//!
+//! A deleted actor keeps its message counter for 25 hours, so that no caller gets the reply to a different message with
+//! the same number.
 
 use super::{
     Json,

@@ -1,4 +1,7 @@
 //! The tells of a run: to its children, to its parent, and to other runs.
+//!
+//! Children are created with tells. A job for each child would stay in the outbox until the child ends, and a full
+//! outbox makes a shard refuse all clients.
 
 use super::{
     Json, Run,

@@ -1,6 +1,7 @@
 //! The member `$unset`, in which the Python client lists the fields of a model that have their default.
 //!
-//! Release 0.1.2 of that client does not write it. So it does not count when a start is compared with an earlier one.
+//! A stored input may lack it, and so may that of another client. So it does not count when a start is compared with an
+//! earlier one.
 
 use crate::json::raw;
 

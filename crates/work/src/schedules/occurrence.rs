@@ -1,4 +1,6 @@
 //! [`Occurrence`]: the job that enqueues the task of a schedule.
+//!
+//! The id of that task contains its time, so `scheduled_for` needs no stored field.
 
 use super::Plan;
 use crate::{

@@ -20,14 +20,19 @@ const INTERVAL_MAX: HumanDuration = HumanDuration::of_s(366 * 24 * 3600);
 #[serde(deny_unknown_fields)]
 #[schema(example = json!({"cron": "0 3 * * *", "timezone": "Europe/Berlin", "task": {"queue": "reports", "payload": "daily"}}))]
 pub struct PutSchedule {
-    /// Five fields: minute, hour, day of the month, month, day of the week. A field for seconds may come before them.
+    /// Five fields: minute, hour, day of the month, month, day of the week. A field for seconds may come before them. A
+    /// field can have names (`MON`), lists (`1,15`), ranges (`1-5`), steps (`*/10`), `L` (the last day of the month),
+    /// `W` (the weekday nearest to a day) and `#` (`FRI#2` is the month's second Friday). A range may wrap around, so
+    /// the hours `22-4/2` are 22, 0, 2 and 4. A date must match only one of the two day fields, unless one of them
+    /// begins with `*`. An expression that matches no date is refused.
     #[serde(default)]
     #[schema(example = "0 3 * * *")]
     pub cron: Option<String>,
-    /// An interval of at least a second.
+    /// An interval from 1 s to 366 days. The first task comes one interval from now. A later `PUT` with the same
+    /// interval keeps the times.
     #[serde(default)]
     pub every: Option<HumanDuration>,
-    /// A time: the task is enqueued once.
+    /// A time: the task is enqueued once. The cluster deletes a schedule one day after its last time.
     #[serde(default)]
     #[schema(format = DateTime)]
     pub at: Option<String>,

@@ -101,7 +101,7 @@ pub enum Command {
     },
     /// Cancel the task if it has waited since before the sequence number `bound` was given.
     Purge {
-        /// The lowest sequence number that the purge does not cancel.
+        /// The lowest sequence number that the sweep does not cancel.
         bound: u64,
     },
     /// Delete an ended task.
@@ -198,7 +198,7 @@ pub enum Fact {
         /// The text that becomes `last_error`.
         error: String,
     },
-    /// The task was cancelled or purged before it ended.
+    /// The task was cancelled before it ended.
     Cancelled,
     /// The failed task is ready again, with all its attempts.
     Retried {

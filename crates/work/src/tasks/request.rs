@@ -45,7 +45,7 @@ pub struct EnqueueTask {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = "1h")]
     pub deadline: Option<String>,
-    /// Tasks with higher numbers come first.
+    /// Tasks with higher numbers come first, and among those the oldest.
     #[serde(default)]
     #[schema(minimum = 0, maximum = 9)]
     pub priority: u8,
@@ -151,12 +151,12 @@ pub struct LeaseTasks {
     /// Names the worker, for people.
     #[schema(max_length = 255)]
     pub worker: String,
-    /// Maximum number of tasks; 1 if absent. Large payloads make it fewer.
+    /// Maximum number of tasks; 1 if absent. A response has at most 512 KiB of payloads, so it can have fewer.
     #[schema(minimum = 1, maximum = 1000)]
     pub max: Option<u32>,
-    /// Time to wait for a first task; none if absent.
+    /// Time to wait for a first task, up to 60 s; none if absent.
     pub wait: Option<HumanDuration>,
-    /// Duration of the leases; that of the queue if absent.
+    /// Duration of the leases, up to 24 h; that of the queue if absent.
     pub lease: Option<HumanDuration>,
 }
 

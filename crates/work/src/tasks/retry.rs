@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// How often a task is tried. Absent or `null`: the queue's value, or else 10 attempts, 100 ms to 30 s apart.
+///
+/// The pause between attempts starts at `backoff_min`, and doubles up to `backoff_max`. Each pause varies at random by
+/// up to 50 %.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct RetrySettings {

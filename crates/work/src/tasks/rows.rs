@@ -1,6 +1,9 @@
 //! The lists that a task is in. Shards count the rows of those whose names begin with `#`.
 //!
 //! A space separates a queue from what follows it in a value. It sorts before all characters of a queue's name.
+//!
+//! So the counts of a queue need no scan, even after a failover. The times at which tasks are due are rows, too,
+//! because a timer would add writes to every lease.
 
 use super::{Phase, State, Status, state::rank_of};
 use quorate_entity::{Row, newest_first};

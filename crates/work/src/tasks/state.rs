@@ -142,7 +142,7 @@ pub enum End {
     Succeeded,
     /// It was given up.
     Failed,
-    /// It was cancelled or purged. A deleted task has this end, too.
+    /// It was cancelled, alone or by a sweep. A deleted task has this end, too.
     Cancelled,
 }
 
@@ -161,7 +161,7 @@ pub enum Status {
     Succeeded,
     /// The task was given up: no attempt or no time is left, or its worker asked for no retry.
     Failed,
-    /// The task was cancelled or purged before it ended.
+    /// The task was cancelled before it ended.
     Cancelled,
 }
 
@@ -234,8 +234,8 @@ impl State {
         }
     }
 
-    /// True if the task has been scheduled or queued since before the sequence number `bound` was given. A task that ran
-    /// then, or was retried later, is not purged.
+    /// True if the task has been scheduled or queued since before the sequence number `bound` was given. A task that
+    /// ran then, or was retried later, is not cancelled.
     pub(crate) fn is_purged_by(&self, bound: u64) -> bool {
         let is_retried = self.attempts == 0 && self.last_error.is_some() && self.later.handed_back.is_none();
         let returned_at_ms = match is_retried {

@@ -11,7 +11,7 @@ use crate::{
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// List the queues with their tasks and workers, purge one, or retry its failed tasks
+    /// List the queues with their tasks and workers, cancel the waiting tasks of one, or retry its failed tasks
     Queues(queues::Queues),
     /// Import the documents of a file into a collection, or export them
     Documents(documents::Documents),

@@ -342,8 +342,8 @@ codes! {
         "Start again with `cursor=snapshot`, and delete from your copy what the snapshot does not contain. A longer \
          `retention` prevents this error.";
 
-    /// The cursor is from another cluster, or from before a restore or a move to more shards. Or the feed was off in the
-    /// meantime, or the published types have changed. See docs/reference/feed.md.
+    /// The cursor is from another cluster, or from before a restore or resharding. Or the feed was off in the meantime,
+    /// or the published types have changed. See docs/reference/feed.md.
     FeedReset "feed-reset" GONE "The cursor does not continue this feed"
         "If the problem has `successors`, go on with each of those cursors, and you miss nothing. Otherwise list the \
          feed's partitions again, because their number may have changed. Start each with `cursor=snapshot`, \

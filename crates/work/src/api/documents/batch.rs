@@ -84,9 +84,10 @@ pub struct StoredDocuments {
 
 /// Store up to 1,000 documents.
 ///
-/// Each one is stored as by `PUT`, and the other documents of the collection stay. If an id is repeated, its last document
-/// counts. If one document is invalid, none is stored. They are not one transaction: after any other error, some may be
-/// stored, and the same request stores the rest.
+/// Each one is stored as by `PUT`, and the other documents of the collection stay. If an id is repeated, its last
+/// document counts. If one document is invalid, none is stored. They are not one transaction: after any other error,
+/// some may be stored, and the same request stores the rest. A shard has 7 s to store its documents. After that, the
+/// status is 504 if some may be stored, and otherwise 429 or 503.
 #[utoipa::path(
     patch, operation_id = "put_documents", path = "/v1/documents/{collection}", tag = "documents",
     params(("collection" = String, Path, example = "users"), KeyHeader),

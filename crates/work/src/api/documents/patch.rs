@@ -82,8 +82,16 @@ impl FromRequest<Api> for Patch {
 /// Change a part of a document.
 ///
 /// With `application/merge-patch+json` (RFC 7396), the fields of the body replace those of the document, and `null`
-/// removes one. With `application/json-patch+json` (RFC 6902), the body has up to 1,000 operations, of which all apply or
-/// none. A failed `test` or a missing path is 409. The expiry stays.
+/// removes one. With `application/json-patch+json` (RFC 6902), the body has up to 1,000 operations, of which all apply
+/// or none. A failed `test` or a missing path is 409. The expiry stays.
+///
+/// The problem's field `operation` has the number of the operation that has failed, from 0. `test` compares values, so
+/// `1` equals `1.0`. The status is 413 if the result would have more than 256 KiB or 128 levels, or if the patch would
+/// read and copy more than 16 MiB. A path cannot name a field whose name has U+FFFF or half of a surrogate pair.
+///
+/// Values that the patch does not name stay as they were written. An object that it changes gets its fields sorted by
+/// name. If an object repeats a name, patches and indexes use the last value. A patch that is repeated with its
+/// idempotency key gets 404 if the document is gone by then.
 #[utoipa::path(
     patch, operation_id = "patch_document", path = "/v1/documents/{collection}/{id}", tag = "documents",
     params(("collection" = String, Path, example = "users"), ("id" = String, Path, example = "ada"), WriteHeaders),

@@ -126,7 +126,8 @@ async fn resume(
 
 /// Delete an actor with its state, its messages and its timers.
 ///
-/// A worker loses its lease. The next message creates the actor again.
+/// A worker loses its lease. The next message creates the actor again. Its message numbers continue if that comes
+/// within 25 hours, and begin at 1 otherwise.
 #[utoipa::path(
     delete, operation_id = "delete_actor", path = "/v1/actors/{kind}/{key}", tag = "actors",
     params(RunPath, WriteHeaders),

@@ -92,8 +92,13 @@ struct Group {
 
 /// Record the steps of workflows and the turns of actors.
 ///
-/// Each commit is one decision, and is answered by itself. It extends its lease. The last commit of a lease may be repeated,
-/// so this route needs no idempotency key. The status is 403 if the token's scopes allow none of the commits.
+/// Each commit is one decision, and is answered by itself. It extends its lease. The last commit of a lease may be
+/// repeated, so this route needs no idempotency key. The status is 403 if the token's scopes allow none of the commits.
+///
+/// A request may have only one commit for each run. If a commit that keeps its lease is repeated, the result omits the
+/// journal changes after the first result. After a commit that ends its lease, `status` can be `running`, because
+/// another worker may have the run by then. The header `x-forwarded-to-owner` describes only the kind of the first
+/// commit.
 #[utoipa::path(
     post, operation_id = "commit_runs", path = "/v1/runs/commit", tag = "workers",
     request_body = CommitRuns,

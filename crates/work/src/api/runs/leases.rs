@@ -1,4 +1,6 @@
 //! `POST /v1/runs/lease`.
+//!
+//! The request stores no response under its idempotency key, which saves a log entry.
 
 use super::{refuse_conditions, require_runs, unexpected_reply};
 use crate::{

@@ -24,6 +24,7 @@ pub fn routes() -> Routes {
 /// Ask a workflow a question.
 ///
 /// The question is a signal with a number. With `Prefer: wait=30` the answer has the reply, if it comes in that time.
+/// The status is 409 if the workflow ends or restarts without a reply.
 #[utoipa::path(
     post, operation_id = "ask_workflow", path = "/v1/workflows/{kind}/{key}/calls/{name}", tag = "workflows",
     params(RunPath, ("name" = String, Path, example = "approve"), KeyHeader, PreferHeader),

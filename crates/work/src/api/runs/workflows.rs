@@ -70,8 +70,12 @@ struct Journal {
 
 /// Start a workflow under a key.
 ///
-/// If the key exists with the same input, the answer is 200 with that workflow, and a `signal` is still delivered. With
-/// `reuse`, a workflow that has ended is replaced, and a `signal` is also delivered to one with another input.
+/// If the key exists with the same input, the answer is 200 with that workflow, and a `signal` is still delivered.
+/// Another input gets 409, and so does a `signal` for a workflow that has ended. The member `$unset`, which the Python
+/// client adds to models, does not count as input. With `reuse`, a workflow that has ended is replaced, and a `signal`
+/// is also delivered to one with another input. If that one ends before its worker has received the signal, a new
+/// workflow gets all such unread signals, and the input of the latest start with `reuse`. If the new one also ends
+/// without reading any of them, no further one begins.
 #[utoipa::path(
     put, operation_id = "start_workflow", path = "/v1/workflows/{kind}/{key}", tag = "workflows",
     params(RunPath, KeyHeader, PreferHeader),
@@ -202,7 +206,8 @@ async fn journal(State(api): State<Api>, Path((kind, key)): Path<KindAndKey>, ur
 
 /// Send a signal to a workflow.
 ///
-/// The signal is kept until a wait takes it. Signals of one name keep their order.
+/// The signal is kept until a wait takes it. Signals of one name keep their order. The status is 409 if the workflow
+/// has ended, and 429 `inbox-full` if it has 1,000 unread signals.
 #[utoipa::path(
     post, operation_id = "signal_workflow", path = "/v1/workflows/{kind}/{key}/signals/{name}", tag = "workflows",
     params(RunPath, ("name" = String, Path, example = "picked"), KeyHeader),
@@ -226,8 +231,12 @@ async fn signal(
 
 /// Cancel a workflow.
 ///
-/// The workflow meets the cancellation in its open waits or its next operation, and can then compensate. A blocked one stays
-/// blocked. One that has gone on after a cancellation meets another one. With `force`, it ends at once.
+/// The workflow meets the cancellation in its open waits or its next operation, and can then compensate. A blocked one
+/// stays blocked. One that has gone on after a cancellation meets another one. With `force`, it ends at once.
+///
+/// The status is 200 if the workflow is already cancelled, or has not gone on since an earlier request. It has gone on
+/// if its journal records that cancellation, and it is now parked or has begun another entry. The status is 409 if it
+/// has succeeded or failed.
 #[utoipa::path(
     post, operation_id = "cancel_workflow", path = "/v1/workflows/{kind}/{key}/cancel", tag = "workflows",
     params(RunPath, WriteHeaders),
@@ -277,7 +286,7 @@ async fn resume(
 
 /// Delete an ended workflow with its journal.
 ///
-/// Its key can then be used again.
+/// Its key can then be used again. The status is 409 if it has not ended.
 #[utoipa::path(
     delete, operation_id = "delete_workflow", path = "/v1/workflows/{kind}/{key}", tag = "workflows",
     params(RunPath, WriteHeaders),

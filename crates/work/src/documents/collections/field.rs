@@ -8,6 +8,9 @@
 //! | `id` | `..id` | the document if that has the field, and otherwise the entry |
 //!
 //! Releases up to 0.1.5 refuse a leading dot, and store `id` as `id`. Such an index keeps the value of the document.
+//!
+//! One more row for each document says whether it has such a field. So a query learns from two rows of each shard
+//! whether the collection mixes both meanings, and refuses to guess.
 
 use super::value::{Precision, Value, json_at, member};
 use crate::{

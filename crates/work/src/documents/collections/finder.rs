@@ -2,6 +2,9 @@
 //!
 //! In a large collection, each document costs a block from the disk. So a first request finds the end of the page from
 //! the keys alone, and the shards then read only the documents before it.
+//!
+//! A query with several values reads one range for each. A shard reads all ranges at one moment, so it does not miss a
+//! document that moves from one value to another.
 
 use super::{
     field::Entry,

@@ -2,6 +2,8 @@
 //!
 //! The documents whose long values have the same beginning are a *group*. Groups are in the right order in the index, but
 //! the documents of one group are not. So a page reads each group that it touches to its end, and keeps the first documents.
+//!
+//! Longer keys would only move the limit, and would require a rebuild of every index.
 
 use super::{
     field::Entry,

@@ -72,6 +72,7 @@ pub struct RunCommit {
     pub code_version: Option<u32>,
     /// The trace context of the child workflows and messages of this commit; that of the workflow if absent.
     pub traceparent: Option<String>,
+    /// Up to 2,000 operations, of which 500 may start children.
     #[serde(default, deserialize_with = "objects")]
     pub ops: Vec<RunOp>,
     #[serde(default)]
@@ -100,43 +101,71 @@ pub enum OpType {
 pub struct RunOp {
     #[schema(inline)]
     op: OpType,
+    /// Names the journal entry or the timer, in up to 128 bytes. For `emit`, it names a step that has not ended.
     name: Option<String>,
+    /// The worker chooses it, and the cluster only stores it with the entry.
     #[schema(minimum = 0, maximum = 4_294_967_295_u32)]
     position: Option<u32>,
+    /// The worker chooses up to 64 bytes, and the cluster only stores them with the entry.
     hash: Option<String>,
+    /// The time at which the step began.
     started_at: Option<String>,
+    /// The result of a `step` (up to 64 KiB), the `reply` (32 KiB) or the `progress` (4 KiB).
     #[schema(value_type = Option<Value>)]
     value: Option<JsonText>,
+    /// The error of a `step`, or the reason why a `reply` rejects its question. Only the first reply to a question
+    /// counts.
     #[schema(value_type = Option<Value>)]
     error: Option<JsonText>,
+    /// The values that `emit` adds to the output.
     #[serde(default)]
     #[schema(value_type = Vec<Value>)]
     values: Vec<JsonText>,
+    /// For a `step` with an `error`: the pause before its next attempt. Its entry then stays open. To record only that
+    /// a step has started, send the error `"in progress"` with `"0s"`, which does not count as an attempt.
     retry_in: Option<HumanDuration>,
+    /// True: the entry records the workflow's cancellation, and nothing is started.
     cancelled: Option<bool>,
+    /// The sources of a `wait`, up to 1,000. Of those that are ready, the one that came first wins. The entry's status
+    /// is `timeout` if a time wins, unless all sources are times. Children that do not win go on running.
     #[serde(default, deserialize_with = "objects")]
     any: Vec<WaitSource>,
+    /// The task that `child` starts. It cannot have a `unique_key`.
     #[serde(default, deserialize_with = "optional_object")]
     task: Option<EnqueueTask>,
+    /// The workflow that `child` starts. If one with this key exists, the entry fails.
     #[serde(default, deserialize_with = "optional_object")]
     workflow: Option<ChildWorkflow>,
+    /// True: the child's entry is `done` at once. The parent never learns of its end, and does not cancel it.
     detach: Option<bool>,
+    /// For the child of an actor: the method that gets `{id, status, value}` or `{id, status, error}` when the child
+    /// ends, unless the actor has been deleted.
     notify: Option<String>,
+    /// The name of the entry whose child `cancel` asks to stop. The op may be repeated.
     child: Option<String>,
+    /// The receiver of `send`. A signal becomes a dead letter if its workflow does not exist or has a full inbox.
     #[serde(default, deserialize_with = "optional_object")]
     to: Option<SendTarget>,
+    /// For `turn`: the number of the last message that the actor has handled.
     #[schema(minimum = 0, maximum = 18_446_744_073_709_551_615_u64)]
     through: Option<u64>,
+    /// For `reply`: the number of the question.
     #[schema(minimum = 0, maximum = 18_446_744_073_709_551_615_u64)]
     question: Option<u64>,
+    /// For `turn`: the actor's new state, up to 128 KiB. Without it, the state stays.
     #[serde(default, deserialize_with = "present")]
     #[schema(value_type = Option<Value>)]
     state: Option<JsonText>,
+    /// For `turn`: the replies to the handled messages.
     #[serde(default, deserialize_with = "objects")]
     replies: Vec<TurnReply>,
+    /// For `turn`: the cluster deletes the actor and its timers if this time passes without another turn.
     expires: Option<HumanDuration>,
+    /// The time of a `timer`. An actor may have 64 timers, whose arguments have 32 KiB together.
     at: Option<String>,
+    /// The time of a `timer` as a duration from now. An op without `at` and `after` removes the timer.
     after: Option<HumanDuration>,
+    /// The method that a `timer` calls, with `args` and `kwargs`.
     method: Option<String>,
     #[schema(value_type = Option<Value>)]
     args: Option<JsonText>,

@@ -3,6 +3,8 @@
 //! The id of a document chooses its lane, and a lane sends one batch at a time. So the last document with an id counts.
 //! Lanes divide the ids as shards do. So a batch reaches few shards, and rising ids arrive there in order.
 //! The reader waits while a lane is full, which bounds the memory for documents.
+//!
+//! An import keeps no record of its progress, because storing a document twice does no harm.
 
 use super::{
     Collection, Import, Progress, RETRY_TIME, counted,

@@ -28,7 +28,7 @@ use std::{
 /// A request is repeated for this long while the cluster is busy, or has no quorum.
 const RETRY_TIME: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
-/// A request that gets 429 is repeated for this long, so that a command outlasts a rush.
+/// A request that gets 429 is repeated for this long, so that a command outlasts an overload.
 const OVERLOAD_TIME: Duration = Duration::from_secs(300);
 /// A request that gets 429 this many times tells the user why the command waits.
 const REFUSALS_BEFORE_NOTE: u32 = 4;

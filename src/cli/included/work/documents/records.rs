@@ -2,6 +2,8 @@
 //!
 //! The file has one document on each line, or an array of documents. In both forms a document may span several indented
 //! lines. Outside an array, a damaged document ends before the next line that is not indented, so it spoils no other one.
+//!
+//! `serde_json` cannot continue after a damaged document, and a splitter around it would be as long as this one.
 
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use std::{
