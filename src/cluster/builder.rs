@@ -76,6 +76,16 @@ impl Builder {
     /// let routes = Router::new().route("/v1/me", get(async |caller: Caller| caller.name().to_owned()));
     /// let builder = Cluster::in_memory(1).routes(App { routes, ..App::default() });
     /// ```
+    ///
+    /// In a script of the console, `changeButton` makes a button that appears only if the token may use its route. Its
+    /// `change` sends the request with an idempotency key, and `ask` opens a dialog first:
+    ///
+    /// ```js
+    /// const emptyButton = (cart) =>
+    ///   changeButton("Empty", { route: "POST /v1/carts/{id}/empty", id: cart.id }, (change) => ask({
+    ///     title: `Empty the cart of ${cart.owner}?`, subject: cart.owner, confirm: "Empty", act: () => change(),
+    ///   }));
+    /// ```
     #[cfg(feature = "http")]
     pub fn routes(mut self, routes: quorate_http::App) -> Self {
         self.parts.routes.push(OwnApp { app: routes, scope: None });
@@ -218,6 +228,32 @@ impl Builder {
 
     /// Adds parts that need a handle of the node, before each node starts: taps, job handlers that ask entities,
     /// background work. Do the same on every node.
+    ///
+    /// This registers a service of each shard's owner, and asks it:
+    ///
+    /// ```
+    /// use quorate::{cluster::OwnerService, prelude::*};
+    /// use std::{sync::{Arc, atomic::{AtomicU64, Ordering}}, time::Duration};
+    ///
+    /// #[derive(Default)]
+    /// struct Visits(AtomicU64);
+    ///
+    /// impl OwnerService for Visits {
+    ///     const NAME: &'static str = "visits";
+    ///     type Request = u64;
+    ///     type Reply = u64;
+    ///
+    ///     async fn answer(self: Arc<Self>, more: u64) -> u64 {
+    ///         self.0.fetch_add(more, Ordering::Relaxed) + more
+    ///     }
+    /// }
+    ///
+    /// async fn count() -> anyhow::Result<u64> {
+    ///     let builder = Cluster::in_memory(3).extend(|node| node.owner_service(|_| Arc::new(Visits::default())));
+    ///     let cluster = builder.start().await?;
+    ///     Ok(cluster.ask_owner::<Visits>("hall-7", &1, Duration::from_secs(1)).await?) // from any node
+    /// }
+    /// ```
     pub fn extend(self, extension: impl Fn(&mut Extension<'_>) + Send + 'static) -> Self {
         self.map_runtime(|runtime| runtime.extend(extension))
     }
