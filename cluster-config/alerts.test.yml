@@ -50,7 +50,7 @@ tests:
       - { expr: *firing, eval_time: 12m, exp_samples: [{ labels: '{alertname="QuorateHeld"}', value: 1 }] }
       - { expr: *firing, eval_time: 31m, exp_samples: [] }
 
-  - name: a long move to more shards that switches at its third attempt
+  - name: a long resharding that switches at its third attempt
     interval: 1m
     input_series:
       - { series: 'quorate_move_shards{job="quorate", instance="a"}', values: "0x9 48x60 0x60" }
@@ -225,7 +225,7 @@ tests:
   - name: QuorateQueueStuck
     interval: 1m
     input_series:
-      # The queue moves to another owner during the incident. The other queue is busy, but its tasks do not wait long.
+      # The queue gets another owner during the incident. The other queue is busy, but its tasks do not wait long.
       - { series: 'quorate_queue_oldest_seconds{job="quorate", instance="a", queue="mail"}', values: "0+60x19 0x20" }
       - { series: 'quorate_queue_oldest_seconds{job="quorate", instance="b", queue="mail"}', values: "0x19 1200+60x9 0x10" }
       - { series: 'quorate_queue_oldest_seconds{job="quorate", instance="a", queue="reports"}', values: "600x40" }
@@ -237,7 +237,7 @@ tests:
   - name: QuorateRunsBlocked
     interval: 1m
     input_series:
-      # The kind moves to another owner during the incident. No run of the other kind is blocked.
+      # The kind gets another owner during the incident. Nothing of the other kind is blocked.
       - { series: 'quorate_runs_blocked{job="quorate", instance="a", type="workflow", kind="fulfil"}', values: "0x9 2x9 0x20" }
       - { series: 'quorate_runs_blocked{job="quorate", instance="b", type="workflow", kind="fulfil"}', values: "0x19 2x9 0x10" }
       - { series: 'quorate_runs_blocked{job="quorate", instance="a", type="actor", kind="Cart"}', values: "0x40" }

@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. Each alert has a section in docs/operate/operations.md: its meaning, what to check, and
+# Alert rules for Prometheus. Each alert has a section in docs/operate/monitoring.md: its meaning, what to check, and
 # the fix. The nodes must be scraped as the job `quorate`, as in prometheus.yml.
 
 groups:
@@ -10,14 +10,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          runbook: docs/operate/operations.md#quoratenodedown
+          runbook: docs/operate/monitoring.md#quoratenodedown
 
       - alert: QuorateRestarts
         expr: changes(process_start_time_seconds{job="quorate"}[30m]) > 2
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has restarted {{ $value }} times in half an hour"
-          runbook: docs/operate/operations.md#quoraterestarts
+          runbook: docs/operate/monitoring.md#quoraterestarts
 
       - alert: QuorateNoQuorum
         expr: max by (job) (quorate_shards_without_quorum) > 0
@@ -25,7 +25,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} shards take no writes"
-          runbook: docs/operate/operations.md#quoratenoquorum
+          runbook: docs/operate/monitoring.md#quoratenoquorum
 
       - alert: QuorateHeld
         expr: max by (job) (quorate_held) > 0
@@ -33,25 +33,25 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "An operator holds the cluster, so it takes no writes"
-          runbook: docs/operate/operations.md#quorateheld
+          runbook: docs/operate/monitoring.md#quorateheld
 
       - alert: QuorateMoveStuck
         expr: max by (job) (quorate_move_stalled_seconds) > 600
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The move to more shards has made no progress for {{ $value | humanizeDuration }}"
-          runbook: docs/operate/operations.md#quoratemovestuck
+          summary: "The resharding has made no progress for {{ $value | humanizeDuration }}"
+          runbook: docs/operate/monitoring.md#quoratemovestuck
 
       - alert: QuorateMoveCannotSwitch
-        # The alert ends with the move.
+        # The alert ends with the resharding.
         expr: >
           sum by (job) (increase(quorate_move_attempts_aborted_total[15m])) > 5
           and max by (job) (quorate_move_shards) > 0
         labels: { severity: warning }
         annotations:
-          summary: "The move to more shards has paused the cluster {{ $value | printf \"%.0f\" }} times in 15 minutes"
-          runbook: docs/operate/operations.md#quoratemovecannotswitch
+          summary: "The resharding has paused the cluster {{ $value | printf \"%.0f\" }} times in 15 minutes"
+          runbook: docs/operate/monitoring.md#quoratemovecannotswitch
 
       - alert: QuorateUnderReplicated
         expr: max by (job) (quorate_shards_under_replicated) > 0
@@ -59,7 +59,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} shards lack a replica"
-          runbook: docs/operate/operations.md#quorateunderreplicated
+          runbook: docs/operate/monitoring.md#quorateunderreplicated
 
       - alert: QuorateLinkDown
         # Links to a node that is down are no news.
@@ -68,17 +68,17 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has no link to {{ $value }} members, and all nodes run"
-          runbook: docs/operate/operations.md#quoratelinkdown
+          runbook: docs/operate/monitoring.md#quoratelinkdown
 
       - alert: QuorateOwnerChanges
-        # A rolling restart moves each shard once or twice.
+        # In a rolling restart, each shard changes its owner once or twice.
         expr: >
           sum by (job) (increase(quorate_owner_changes_total[15m]))
           > 5 * sum by (job) (max_over_time(quorate_shards_owned[15m]))
         labels: { severity: warning }
         annotations:
           summary: "Shards have changed their owners {{ $value | printf \"%.0f\" }} times in 15 minutes"
-          runbook: docs/operate/operations.md#quorateownerchanges
+          runbook: docs/operate/monitoring.md#quorateownerchanges
 
       - alert: QuorateReplicaBehind
         expr: quorate_replication_lag_entries > 10000
@@ -86,7 +86,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A replica lacks {{ $value }} log entries of {{ $labels.instance }}"
-          runbook: docs/operate/operations.md#quoratereplicabehind
+          runbook: docs/operate/monitoring.md#quoratereplicabehind
 
       - alert: QuorateSlowDisk
         expr: >
@@ -95,7 +95,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The disk of {{ $labels.instance }} needs {{ $value | humanizeDuration }} for an fsync"
-          runbook: docs/operate/operations.md#quorateslowdisk
+          runbook: docs/operate/monitoring.md#quorateslowdisk
 
       - alert: QuorateSlowCommits
         expr: histogram_quantile(0.99, sum by (job, le) (rate(quorate_commit_seconds_bucket[5m]))) > 0.5
@@ -103,7 +103,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Commits take {{ $value | humanizeDuration }}"
-          runbook: docs/operate/operations.md#quorateslowcommits
+          runbook: docs/operate/monitoring.md#quorateslowcommits
 
       - alert: QuorateOverloaded
         expr: sum by (job, work, cause) (rate(quorate_requests_refused_total[2m])) > 1
@@ -111,7 +111,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The cluster refuses {{ $value | humanize }} requests per second of {{ $labels.work }}; the cause is {{ $labels.cause }}"
-          runbook: docs/operate/operations.md#quorateoverloaded
+          runbook: docs/operate/monitoring.md#quorateoverloaded
 
       - alert: QuorateErrors
         expr: >
@@ -121,7 +121,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests fail"
-          runbook: docs/operate/operations.md#quorateerrors
+          runbook: docs/operate/monitoring.md#quorateerrors
 
       - alert: QuorateOrderStuck
         # A customer may take 15 minutes to confirm a payment.
@@ -130,7 +130,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "An order has been in progress for {{ $value | humanizeDuration }}"
-          runbook: docs/operate/operations.md#quorateorderstuck
+          runbook: docs/operate/monitoring.md#quorateorderstuck
 
       - alert: QuorateOrderNeedsAttention
         expr: sum by (job) (quorate_orders_needing_attention) > 0
@@ -138,7 +138,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} orders need an operator"
-          runbook: docs/operate/operations.md#quorateorderneedsattention
+          runbook: docs/operate/monitoring.md#quorateorderneedsattention
 
       - alert: QuorateGatewayErrors
         # A payment that is held up asks again at least every 10 minutes.
@@ -146,7 +146,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The card gateway refuses the shop's requests, or a payment needs an operator"
-          runbook: docs/operate/operations.md#quorategatewayerrors
+          runbook: docs/operate/monitoring.md#quorategatewayerrors
 
       - alert: QuorateOutboxStuck
         expr: max by (job) (quorate_outbox_oldest_seconds) > 300
@@ -154,7 +154,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A command to another entity has waited for {{ $value | humanizeDuration }}"
-          runbook: docs/operate/operations.md#quorateoutboxstuck
+          runbook: docs/operate/monitoring.md#quorateoutboxstuck
 
       - alert: QuorateActorsFailing
         expr: sum by (job, name) (increase(quorate_actor_restarts_total[10m])) > 0
@@ -162,7 +162,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "An entity, a hosted actor or a consumer of the type {{ $labels.name }} has failed"
-          runbook: docs/operate/operations.md#quorateactorsfailing
+          runbook: docs/operate/monitoring.md#quorateactorsfailing
 
       - alert: QuorateDeadLetters
         expr: sum by (job) (quorate_dead_letters) > 0
@@ -170,7 +170,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} jobs or commands were given up"
-          runbook: docs/operate/operations.md#quoratedeadletters
+          runbook: docs/operate/monitoring.md#quoratedeadletters
 
       - alert: QuorateQueueStuck
         expr: max by (job, queue) (quorate_queue_oldest_seconds) > 900
@@ -178,7 +178,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A task of the queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}"
-          runbook: docs/operate/operations.md#quoratequeuestuck
+          runbook: docs/operate/monitoring.md#quoratequeuestuck
 
       - alert: QuorateRunsBlocked
         # A former owner of a shard reports 0.
@@ -186,8 +186,8 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} runs of the {{ $labels.type }} {{ $labels.kind }} are blocked"
-          runbook: docs/operate/operations.md#quoraterunsblocked
+          summary: "{{ $value }} instances of the {{ $labels.type }} {{ $labels.kind }} are blocked"
+          runbook: docs/operate/monitoring.md#quoraterunsblocked
 
       - alert: QuorateDiskSpace
         expr: quorate_disk_free_ratio < 0.2
@@ -195,7 +195,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} are free"
-          runbook: docs/operate/operations.md#quoratediskspace
+          runbook: docs/operate/monitoring.md#quoratediskspace
 
       - alert: QuorateMergesNeedRoom
         expr: quorate_disk_missing_bytes > 0
@@ -203,14 +203,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} needs {{ $value | humanize1024 }}B more disk space once, to free old data"
-          runbook: docs/operate/operations.md#quoratemergesneedroom
+          runbook: docs/operate/monitoring.md#quoratemergesneedroom
 
       - alert: QuorateDiskFull
         expr: quorate_disk_read_only > 0
         labels: { severity: critical }
         annotations:
           summary: "The disk of {{ $labels.instance }} is full, and the node takes no writes"
-          runbook: docs/operate/operations.md#quoratediskfull
+          runbook: docs/operate/monitoring.md#quoratediskfull
 
       - alert: QuoratePurgeFailing
         # With the default `storage.purge_after`, a node repeats a failed purge within 6 hours.
@@ -221,7 +221,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} cannot remove deleted data from its files"
-          runbook: docs/operate/operations.md#quoratepurgefailing
+          runbook: docs/operate/monitoring.md#quoratepurgefailing
 
       - alert: QuorateOpenFiles
         expr: process_open_fds{job="quorate"} / process_max_fds > 0.8
@@ -229,7 +229,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its open files"
-          runbook: docs/operate/operations.md#quorateopenfiles
+          runbook: docs/operate/monitoring.md#quorateopenfiles
 
       - alert: QuorateClock
         expr: abs(quorate_clock_offset_seconds) > 1
@@ -237,7 +237,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The clock of {{ $labels.instance }} is wrong by {{ $value | humanizeDuration }}"
-          runbook: docs/operate/operations.md#quorateclock
+          runbook: docs/operate/monitoring.md#quorateclock
 
       - alert: QuorateBackupMissing
         # Nodes forget this time when they restart; Prometheus does not. A new cluster has 26 hours for its first backup.
@@ -247,7 +247,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "There was no backup in the last 26 hours"
-          runbook: docs/operate/operations.md#quoratebackupmissing
+          runbook: docs/operate/monitoring.md#quoratebackupmissing
 
       - alert: QuorateBackupFailing
         expr: max by (job) (quorate_backup_failing) > 0
@@ -255,7 +255,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Scheduled backups fail, or old ones cannot be read or deleted"
-          runbook: docs/operate/operations.md#quoratebackupfailing
+          runbook: docs/operate/monitoring.md#quoratebackupfailing
 
       - alert: QuorateInvariantBroken
         expr: >
@@ -264,7 +264,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "An entity or a replica is in a wrong state"
-          runbook: docs/operate/operations.md#quorateinvariantbroken
+          runbook: docs/operate/monitoring.md#quorateinvariantbroken
 
       - alert: QuorateReplicaBarred
         # A small replica is refilled between two scrapes.
@@ -272,7 +272,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A replica on {{ $labels.instance }} differed from its majority, and was barred"
-          runbook: docs/operate/operations.md#quoratereplicabarred
+          runbook: docs/operate/monitoring.md#quoratereplicabarred
 
       - alert: QuorateReplicasDisputed
         expr: sum by (job) (quorate_replicas_disputed) > 0
@@ -280,7 +280,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Replicas differ, and no majority agrees"
-          runbook: docs/operate/operations.md#quoratereplicasdisputed
+          runbook: docs/operate/monitoring.md#quoratereplicasdisputed
 
       - alert: QuorateSettingsDiffer
         # A deliberate change, node by node, takes a few minutes.
@@ -289,11 +289,11 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Settings of {{ $labels.instance }} differ from its cluster's"
-          runbook: docs/operate/operations.md#quoratesettingsdiffer
+          runbook: docs/operate/monitoring.md#quoratesettingsdiffer
 
       - alert: QuorateCertificateExpires
         expr: quorate_tls_certificate_not_after_timestamp_seconds - time() < 30 * 86400
         labels: { severity: warning }
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          runbook: docs/operate/operations.md#quoratecertificateexpires
+          runbook: docs/operate/monitoring.md#quoratecertificateexpires

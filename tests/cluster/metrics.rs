@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 const ALERTS: &str = include_str!("../../cluster-config/alerts.yml");
 const DASHBOARD: &str = include_str!("../../cluster-config/grafana-dashboard.json");
-const RUNBOOK: &str = include_str!("../../docs/operate/operations.md");
+const RUNBOOK: &str = include_str!("../../docs/operate/monitoring.md");
 const METRICS: &str = include_str!("../../docs/reference/metrics.md");
 
 /// The metric names in a text.
@@ -77,7 +77,7 @@ fn every_alert_leads_to_its_section_of_the_runbook() {
     };
     let alerts = after("- alert: ", ALERTS);
     let anchors: Vec<String> = alerts.iter().map(|alert| alert.to_lowercase()).collect();
-    assert_eq!(after("runbook: docs/operate/operations.md#", ALERTS), anchors);
+    assert_eq!(after("runbook: docs/operate/monitoring.md#", ALERTS), anchors);
     let sections = after("### Quorate", RUNBOOK);
     let names: Vec<&str> = alerts.iter().filter_map(|alert| alert.strip_prefix("Quorate")).collect();
     assert_eq!(sections, names);

@@ -73,7 +73,7 @@ fn recorder() -> PrometheusRecorder {
     builder.build_recorder()
 }
 
-/// Runs on a thread, not a task, because the recorder outlives every runtime of the process.
+/// Runs on a thread, not a Tokio task, because the recorder outlives every runtime of the process.
 fn keep_up(handle: PrometheusHandle) {
     let upkeep = move || {
         loop {

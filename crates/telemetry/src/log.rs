@@ -23,7 +23,8 @@ const FILTER_VARIABLE: &str = "RUST_LOG";
 pub struct Options {
     /// Selects the lines that the node logs, in the syntax of `tracing-subscriber`: for example `info` or
     /// `warn,quorate=debug`. The environment variable `RUST_LOG` overrides it. The default hides routine messages of
-    /// the libraries `openraft`, `ractor` and `ractor_cluster`. To see the warnings of `openraft`, set `openraft=debug`.
+    /// the libraries `openraft`, `ractor` and `ractor_cluster`. To see the warnings of `openraft`, set
+    /// `openraft=debug`. Keep `ractor_cluster` at `info` or above: at `debug`, it prints every message between nodes.
     pub filter: String,
     /// The format of the log: `text` for people, or `json` for log collectors. The log goes to standard error.
     pub format: Format,

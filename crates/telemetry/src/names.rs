@@ -85,7 +85,7 @@ declare! {
     /// Only replicas on nodes that have a link to this node count.
     pub const REPLICATION_LAG: &str = "quorate_replication_lag_entries", gauge();
     /// Whole copies of shards that this node has installed, because it could not catch up from a log.
-    /// See docs/operate/monitoring.md#nodes-that-were-away.
+    /// See docs/operate/operations.md#nodes-that-were-away.
     pub const SNAPSHOTS_INSTALLED: &str = "quorate_snapshots_installed_total", counter();
 
     // Task queues
@@ -101,18 +101,18 @@ declare! {
     /// The owner of the queue's shard reports the value, and a former owner reports 0.
     pub const QUEUE_OLDEST_SECONDS: &str = "quorate_queue_oldest_seconds", gauge(queue);
 
-    // Workflows and actors
-    /// Workflow runs and actor runs of one kind.
-    /// `type` is `workflow` or `actor`, and `kind` is the name of the workflow or actor. `status` is `queued`,
+    // Workflows and Python actors
+    /// Workflow runs and Python actors of one kind.
+    /// `type` is `workflow` or `actor`, and `kind` is the name of the function or class. `status` is `queued`,
     /// `running` or `waiting`. The owner of the kind's shard reports the value, and a former owner reports 0. See
     /// docs/reference/runs.md.
     pub const RUNS: &str = "quorate_runs", gauge(type, kind, status);
-    /// Workflow runs and actor runs of one kind that are blocked until an operator resumes them.
+    /// Workflow runs and Python actors of one kind that are blocked until an operator resumes them.
     /// The owner of the kind's shard reports the value, and a former owner reports 0.
     pub const RUNS_BLOCKED: &str = "quorate_runs_blocked", gauge(type, kind);
-    /// Leases of workflow runs and actor runs that were given to workers.
+    /// Leases that workers have got on workflow runs and Python actors.
     pub const RUN_LEASES: &str = "quorate_run_leases_total", counter();
-    /// Commits with which workers report the progress of workflow runs and actor runs.
+    /// Commits with which workers report the progress of workflow runs and Python actors.
     /// `outcome` is `recorded` or `refused`.
     pub const RUN_COMMITS: &str = "quorate_run_commits_total", counter(outcome);
 
@@ -213,7 +213,7 @@ declare! {
     /// See docs/operate/operations.md#a-full-disk.
     pub const DISK_READ_ONLY: &str = "quorate_disk_read_only", gauge();
     /// Further disk space that this node needs once, to free the space of deleted and overwritten data.
-    /// It is usually 0. See docs/operate/operations.md#a-full-disk.
+    /// It is usually 0. See docs/operate/monitoring.md#quoratemergesneedroom.
     pub const DISK_MISSING_BYTES: &str = "quorate_disk_missing_bytes", gauge();
     /// Size of this node's state files, without the journal.
     /// It is 0 with the engine `sled`.
@@ -221,33 +221,34 @@ declare! {
     /// The largest number of tiers in the state of one shard on this node.
     /// A read may look at each tier. Above 48, merges do not keep up, and writes are slowed down.
     pub const STATE_TIERS: &str = "quorate_state_tiers", gauge();
-    /// Attempts to rewrite this node's files without the data that was deleted.
+    /// Purges: attempts to remove deleted data from this node's files.
     /// `outcome` is `done` or `failed`. While attempts fail, erased data stays on this disk, and the log has the
     /// reason. See docs/internals/storage-format.md#purges.
     pub const PURGES: &str = "quorate_purges_total", counter(outcome);
     /// Unix time at which the last complete backup from this node was taken.
-    /// It is 0 if there was no backup since the node started.
+    /// It is 0 if there was no backup since the node started. A backup is complete when it is in the store of
+    /// `backup.to`, or when a client such as `quorate backup` has read it to its end.
     pub const BACKUP_LAST_SUCCESS: &str = "quorate_backup_last_success_timestamp_seconds", gauge();
     /// 1 while scheduled backups fail, or their store has a file that cannot be read or deleted, and otherwise 0.
     /// `quorate status` names the cause.
     pub const BACKUP_FAILING: &str = "quorate_backup_failing", gauge();
     /// Time for which writes were paused at the start of each backup that this node was asked for.
-    /// It runs from the pause of the first shard until the state of the last shard is fixed for the backup.
+    /// It lasts from the pause of the first shard until the state of the last shard is fixed for the backup.
     pub const BACKUP_PAUSE_SECONDS: &str = "quorate_backup_pause_seconds", histogram();
     /// 1 while one of this node's replicas refuses writes because of `quorate hold`, and otherwise 0.
     /// See docs/operate/backup.md#holding-the-cluster.
     pub const HELD: &str = "quorate_held", gauge();
 
-    // Moves to more shards
-    /// The number of shards to which the cluster is moving, or 0 while there is no move.
-    /// Only the catalog's owner reports the metrics of a move. They are 0 on the other nodes.
+    // Resharding
+    /// The number of shards that the resharding will give the cluster, or 0 while there is no resharding.
+    /// Only the catalog's owner reports the metrics of a resharding. They are 0 on the other nodes.
     pub const MOVE_SHARDS: &str = "quorate_move_shards", gauge();
-    /// Rows that the scan of the present move has copied to the new shards. Later changes do not count.
+    /// Rows that the scan of the present resharding has copied to the new shards. Later changes do not count.
     pub const MOVE_ROWS_COPIED: &str = "quorate_move_rows_copied", gauge();
-    /// Log entries of the old shards whose changes the present move has not sent yet.
+    /// Log entries of the old shards whose changes the present resharding has not sent yet.
     pub const MOVE_BACKLOG: &str = "quorate_move_backlog_entries", gauge();
-    /// Time since the present move last came closer to its end.
-    /// A move comes closer while its first copy goes on, and afterwards whenever its backlog is lower than ever before.
+    /// Time since the present resharding last came closer to its end.
+    /// It comes closer while its first copy goes on, and afterwards whenever its backlog is lower than ever before.
     pub const MOVE_STALLED_SECONDS: &str = "quorate_move_stalled_seconds", gauge();
     /// Attempts to switch to the new shards that were given up. Each has paused the cluster for up to 5 seconds.
     pub const MOVE_ATTEMPTS_ABORTED: &str = "quorate_move_attempts_aborted_total", counter();
@@ -261,6 +262,7 @@ declare! {
     /// The previous ones stay in use, and the log has the reason.
     pub const RELOAD_FAILED: &str = "quorate_reload_failed", gauge(files);
     /// Lines of the log that were lost, because its reader did not keep up or a write failed.
+    /// A node never waits for the reader. It drops further lines while 1 MiB of them is waiting.
     pub const LOG_LINES_DROPPED: &str = "quorate_log_lines_dropped_total", counter();
     /// Always 1. The label has the version of Quorate that this node runs.
     pub const BUILD_INFO: &str = "quorate_build_info", gauge(version);
