@@ -17,7 +17,7 @@ const NAMES_MAX: usize = 1024;
 /// Maximum number of addresses that are used for one name.
 const ADDRESSES_MAX: usize = 16;
 /// A lookup gets this time before callers take the result of the one before it.
-const PATIENCE: Duration = Duration::from_millis(100);
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(100);
 /// Time for which packets go to an address before its name is looked up again.
 const FRESH_FOR: Duration = Duration::from_secs(30);
 
@@ -95,7 +95,7 @@ async fn resolve_with(
     start_lookup(&entry, address, ask);
     let mut name = entry.subscribe();
     let waited = name.borrow().asked_at.map_or(Duration::ZERO, |at| at.elapsed());
-    _ = tokio::time::timeout(PATIENCE.saturating_sub(waited), name.wait_for(|name| !name.is_asking)).await;
+    _ = tokio::time::timeout(LOOKUP_TIMEOUT.saturating_sub(waited), name.wait_for(|name| !name.is_asking)).await;
     name.wait_for(|name| name.found.is_some()).await.map_err(io::Error::other)?.addresses()
 }
 

@@ -1,4 +1,4 @@
-//! The clock for entities, timers and tasks.
+//! The clock for entities, timers and jobs.
 //!
 //! ```text
 //! system clock: can jump ──▶ cluster::clocks compares it with the peers' ──▶ offset

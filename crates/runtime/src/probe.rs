@@ -87,7 +87,7 @@ points! {
     Purges,
     /// An owner takes a step of an operator's hold.
     Holds,
-    /// A parent begins to track its changes for a move to more shards.
+    /// A parent begins to track its changes for a resharding.
     TracksChanges,
     /// A parent sends rows of its scan.
     CopiesRows,
@@ -109,7 +109,7 @@ points! {
     Switches,
     /// A child opens.
     OpensChild,
-    /// A parent deletes the tracked keys of a cancelled move.
+    /// A parent deletes the tracked keys of a cancelled resharding.
     ForgetsMove,
 }
 
@@ -122,7 +122,7 @@ pub(crate) fn reached(point: Point, node: impl Into<Option<NodeId>>) {
     let _ = (point, node);
 }
 
-/// Like [`reached`], and the simulation may let other tasks run first.
+/// Like [`reached`], and the simulation may let other Tokio tasks run first.
 #[inline]
 pub(crate) async fn pause(point: Point, node: impl Into<Option<NodeId>>) {
     reached(point, node);

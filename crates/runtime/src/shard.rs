@@ -1,4 +1,4 @@
-//! Puts the replica of a shard together: the path of a command, and the parts with their tasks and requests.
+//! Puts the replica of a shard together: the path of a command, and the parts with their Tokio tasks and requests.
 
 #[cfg(test)]
 mod tests;

@@ -287,7 +287,7 @@ fn a_pin_keeps_showing_the_moment_it_was_taken(store: &dyn Storage) {
     must(store, Write::State((0..40).step_by(4).map(|n| (key(n), None)).collect()));
     let pin = store.pin(A);
     let then: Vec<_> = (0..40).filter(|n| n % 4 != 0).map(|n| (key(n), Bytes::from(vec![2; 1000]))).collect();
-    // Enough writes that runs are merged, including those that the pin reads.
+    // Enough writes that sorted files are merged, including those that the pin reads.
     for round in 3..100 {
         let (overwritten, deleted) = (put(round % 40, round), (key((round + 20) % 40), None));
         must(store, Write::State(vec![overwritten, deleted, put(100 + round, round)]));

@@ -1,4 +1,4 @@
-//! The store on disk: the journal in segment files, the state in files of sorted runs or in sled.
+//! The store on disk: the journal in segment files, the state in sorted files or in sled.
 
 use super::{
     Done, EntryRecord, Error, GroupState, Options, PurgeStep, StateChanges, StateEngine, StateRead, Storage, Write,
@@ -298,7 +298,7 @@ fn are_still_at(journal: &Pipeline<Index>, group: GroupId, places: &[Run<Place>]
     journal.view(|index| places.iter().all(|run| index.places(group, run.first..run.end) == std::slice::from_ref(run)))
 }
 
-/// Reads runs of entries. Keeps the last record, because neighbouring runs are often in the same one.
+/// Reads ranges of entries. Keeps the last record, because neighbouring ranges are often in the same one.
 struct Reader<'a> {
     table: &'a RecordTable,
     last: Option<(u64, Bytes)>,

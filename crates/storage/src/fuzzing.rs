@@ -5,7 +5,7 @@
 //!   refused, twice with the same error, or everything acknowledged is present and unaltered, also after more writes.
 //! - *Forged*: records and heads have valid checksums and a valid chain, but any content. The journal is refused, or it
 //!   can be read, written to and opened again.
-//! - *Block*: a forged block of a run of state, plain or compressed. It is refused, or it can be read.
+//! - *Block*: a forged block of a sorted file, plain or compressed. It is refused, or it can be read.
 //!
 //! sled's files are not covered.
 

@@ -4,7 +4,7 @@
 //! submit(entries, votes, marks) ─▶ journal writer: gather ─▶ one append ─▶ fdatasync ─▶ every `done`
 //!                                       ▲                                              │
 //!                                       └───── the next group gathers meanwhile ◀──────┘
-//! submit(state) ─▶ state writer: a file with a sorted run ─▶ fsync ─▶ its name into sled ─▶ fdatasync ─▶ `done`
+//! submit(state) ─▶ state writer: a sorted file ─▶ fsync ─▶ its name into sled ─▶ fdatasync ─▶ `done`
 //! ```
 //!
 //! With [`StateEngine::Sled`], the state writer puts the pairs themselves into sled.
@@ -15,7 +15,8 @@
 //! POISON-ON-FSYNC-FAILURE: a failed write closes the store. This and every later `done` gets the error, and no write
 //! is retried. Reads then still show queued writes, so stop using the store.
 //!
-//! This crate knows nothing of Raft: entries, votes and purge marks are bytes to it.
+//! This crate knows nothing of Raft: entries, votes and purge marks are bytes to it. A *purge mark* says where a Raft
+//! log was truncated.
 //!
 //! | module | purpose |
 //! |---|---|
@@ -23,7 +24,7 @@
 //! | `pipeline` | the bounded queue and the writer thread that all stores use |
 //! | `admission` | checks writes before they are queued: sizes, consecutive indexes, no gaps |
 //! | `journal` | the journal: its files, its writer, and the place of each entry |
-//! | `state` | the state engine `runs`: files of sorted runs, and readers that outlive merges |
+//! | `state` | the state engine `runs`: sorted files, and readers that outlive merges |
 //! | `sled_state` | the state engine `sled`: pairs in sled, with atomic writes and pins |
 //! | `state_engine`, `any_state` | choose the engine of a directory, and open it |
 //! | `purge` | the steps that remove deleted data from all files |

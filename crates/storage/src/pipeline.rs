@@ -13,6 +13,8 @@
 //! - Dropping the pipeline drains the queue first.
 //!
 //! In a simulation, [`Steps`] replaces the thread.
+//!
+//! The thread never waits to gather more writes, because that brings no gain: they gather during the sync before them.
 
 use super::{Done, EntryRecord, Error, Options, StateChanges, Write, admission, state_changes::Pair};
 use bytes::Bytes;

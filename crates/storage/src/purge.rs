@@ -6,6 +6,9 @@
 //!
 //! Afterwards no file has anything that was deleted or overwritten before the first step. A crash can interrupt each
 //! step. The purge must then begin again.
+//!
+//! A purge does not track which entities were deleted. So it covers every deletion of every type, and no lost
+//! bookkeeping can break it. The price with the default interval is at most two rewrites of the state each week.
 
 use super::{Done, Error};
 use quorate_entity::GroupId;

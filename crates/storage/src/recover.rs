@@ -5,9 +5,9 @@
 //! - Sync all files and directories once. Later, only segments and the database file need it.
 //! - Read the journal. Every record must be present, intact and chained to the one before. The journal must reach the
 //!   note in the head file, and no group may have a gap.
-//! - Read the lists of the state store. They must be intact, the file of every run must have its full length, and the
-//!   store must have reached the epoch that the journal has noted. Runs are checked when they are read. With the engine
-//!   `sled`, all pairs are checked instead of the lists.
+//! - Read the lists of the state store. They must be intact, every sorted file must have its full length, and the
+//!   store must have reached the epoch that the journal has noted. Sorted files are checked when they are read. With
+//!   the engine `sled`, all pairs are checked instead of the lists.
 //!
 //! sled can panic on a damaged file. So all of this runs on its own thread, and a panic there is reported as
 //! corruption.
@@ -42,7 +42,7 @@ use std::{
 
 /// Directory of the journal's segments below the store's.
 pub(super) const JOURNAL_DIR: &str = "journal";
-/// Directory of the runs of state below the store's.
+/// Directory of the sorted files below the store's.
 pub(super) const RUNS_DIR: &str = "runs";
 /// sled's directory below the store's.
 pub(super) const SLED_DIR: &str = "sled";

@@ -20,7 +20,7 @@ const SLED_MARK: &str = "engine-sled";
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum StateEngine {
-    /// Files of sorted runs, which are merged in the background. This is the faster engine.
+    /// Sorted files, which are merged in the background. This is the faster engine.
     #[default]
     Runs,
     /// Every event and every state is a pair in sled.
@@ -47,7 +47,8 @@ pub(super) fn choose(dir: &Path, wanted: StateEngine, has_journal: bool) -> io::
         (false, false) => StateEngine::Runs,
     };
     if engine == StateEngine::Sled {
-        // Builds of format 2 know only runs. The format stays, because it tells what the cluster has stored.
+        // Builds of format 2 know only the engine `runs`. The format stays, because it tells what the cluster has
+        // stored.
         format::lock_out_format_2(dir)?;
         if !is_marked {
             mark_sled(&sled_dir)?;

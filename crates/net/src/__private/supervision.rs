@@ -1,4 +1,4 @@
-//! Catches the panics of tasks and of an app's code. Each one is logged, and counted in `quorate_panics_total`.
+//! Catches the panics of Tokio tasks and of an app's code. Each one is logged, and counted in `quorate_panics_total`.
 //!
 //! NO-SILENT-DEATH: this is the only module that spawns tasks; clippy.toml refuses a bare spawn elsewhere.
 //!

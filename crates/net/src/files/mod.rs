@@ -90,7 +90,7 @@ impl<T: Send + Sync + 'static> Reloaded<T> {
         loop {
             tick.tick().await;
             let this = self.clone();
-            // A disk that hangs must block only this task.
+            // A disk that hangs must block only this Tokio task.
             if let Err(error) = tokio::task::spawn_blocking(move || this.reload()).await {
                 tracing::error!("the {} cannot be checked: {error}", self.0.name);
             }

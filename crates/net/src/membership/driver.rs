@@ -1,4 +1,4 @@
-//! The task that runs an [`Engine`] with a clock, packets and a seal.
+//! The Tokio task that runs an [`Engine`] with a clock, packets and a seal.
 
 use super::{
     Datagrams, Engine, PACKET_BYTES_MAX, State, View,

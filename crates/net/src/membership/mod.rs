@@ -19,6 +19,9 @@
 //! - A restart is recognized by a new boot id, never by a name or an address.
 //!
 //! docs/internals/protocol.md has the bytes.
+//!
+//! Heartbeats on the links alone could not discover nodes other than the seeds. The Rust ports of memberlist bring
+//! their own timers and sockets, so the simulation could not run them.
 
 mod announce;
 mod datagram;

@@ -9,7 +9,7 @@ use quorate_entity::NodeId;
 use std::{convert::Infallible, sync::Arc};
 
 /// The records, shared by the engine and foca, because foca owns its broadcast handler. The lock is never contended:
-/// both run on one task.
+/// both run on one Tokio task.
 #[derive(Clone)]
 pub(super) struct RecordBroadcast {
     pub records: Arc<Mutex<Records>>,

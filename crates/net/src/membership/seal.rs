@@ -13,6 +13,8 @@
 //! A receiver has no counters of a salt if it has just started, or if it has dropped the salt (it keeps [`PEERS_MAX`]).
 //! It then accepts an old packet as new. SWIM orders news by generation and incarnation, so such a packet has no
 //! lasting effect.
+//!
+//! Timestamps against such replays would need synchronised clocks. DTLS would need a handshake for each pair of nodes.
 
 use super::handle::Error;
 use quorate_entity::ClusterId;

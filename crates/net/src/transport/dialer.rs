@@ -21,7 +21,7 @@ const REPEAT_LOG_AFTER: Duration = Duration::from_secs(30);
 /// So many dials may fail without a warning while the peer joins or restarts.
 const EXPECTED_FAILURES_MAX: u32 = 50;
 
-/// Runs until the links or the slot are dropped, or the task is aborted.
+/// Runs until the links or the slot are dropped, or the Tokio task is aborted.
 pub(super) async fn run(links: Weak<Links>, me: NodeId, slot: Weak<Slot>) {
     let mut failures = 0u32;
     // Start of the present link, or of the one that has just closed.

@@ -36,7 +36,7 @@ const PROCESS: Process = Process { boot_id: 8, version: *super::PROTOCOLS.end() 
 const LINK: LinkId = LinkId(0x11);
 const STEPS_MAX: usize = 64;
 /// Long enough that no timeout expires.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Runs one fuzz input, whose beginning selects the mode. Panics if a check fails.
 pub fn links(data: &[u8]) {
@@ -171,7 +171,7 @@ impl PeerSide {
             254 => Bytes::from(vec![2; BATCH_BYTES_MAX]),
             _ => Bytes::copy_from_slice(input.piece()),
         };
-        let request = self.links.request(PEER, any_class(input), body, PATIENCE);
+        let request = self.links.request(PEER, any_class(input), body, TIMEOUT);
         self.requests.push(tokio::spawn(request));
     }
 
@@ -291,7 +291,7 @@ impl PeerSide {
     async fn part(self) {
         self.links.link_down(LINK, "the input ends");
         for request in self.requests {
-            let waiting = tokio::time::timeout(PATIENCE, request);
+            let waiting = tokio::time::timeout(TIMEOUT, request);
             match waiting.await.expect("a request ends with its link").expect("requests do not panic") {
                 Ok(body) => assert!(self.answered.contains(&body), "an answer that the peer did not give"),
                 Err(Error::TimedOut(_)) => panic!("a request whose link is gone goes on waiting"),

@@ -41,7 +41,7 @@ pub struct Network {
 struct Inner {
     options: Options,
     state: Mutex<State>,
-    /// Notifies waiting tasks when a fault changes.
+    /// Notifies waiting Tokio tasks when a fault changes.
     changed: watch::Sender<()>,
 }
 
@@ -85,7 +85,7 @@ impl Network {
         Self::with(Options::default(), 0)
     }
 
-    /// A network with these options for every node. `seed` determines which batches are dropped.
+    /// A network with these options for every node. The random seed determines which batches are dropped.
     pub fn with(options: Options, seed: u64) -> Self {
         let state = State {
             nodes: HashMap::new(),

@@ -6,6 +6,9 @@
 //!
 //! The lower layer is a wire, which carries batches of bytes to a peer: `ractor_cluster` over TCP in production, or a
 //! channel in memory for many nodes in one process. This module knows nothing of Raft or entities.
+//!
+//! Raft messages and commands have separate queues. In a shared queue, heartbeats would be late exactly when a leader
+//! is busy.
 
 mod dialer;
 mod frame;

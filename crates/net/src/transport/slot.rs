@@ -26,7 +26,7 @@ pub(super) struct Slot {
     pub poke: Notify,
     /// True if the peer has announced its stop on the last link. The end of that link is then no reason for a warning.
     pub is_stopping: AtomicBool,
-    /// The dialler and the task that keeps the route.
+    /// The dialler and the Tokio task that keeps the route.
     pub tasks: Mutex<Vec<AbortHandle>>,
     /// Boot ids of the peer's processes, the present one last.
     processes: Mutex<VecDeque<u64>>,

@@ -97,7 +97,7 @@ impl Door {
 }
 
 impl Waiting {
-    /// `None` if a rush has begun meanwhile. It is safe to cancel.
+    /// `None` if an overload has begun meanwhile. It is safe to cancel.
     pub async fn admitted(&mut self) -> Option<Pass> {
         let ticket = (&mut self.admitted).await.ok()?;
         Some(Pass { door: self.door.clone(), ticket })

@@ -13,8 +13,8 @@ use std::{
 };
 use tokio::{sync::oneshot, time::Instant};
 
-/// Number of requests that a node admits beyond the limits of their lanes, except in a rush. A burst of this size never
-/// waits, however slow the machine is.
+/// Number of requests that a node admits beyond the limits of their lanes, except in an overload. A burst of this size
+/// never waits, however slow the machine is.
 pub(super) const RESERVE: usize = 320;
 /// See [`Ticket::shorten`].
 const RESERVE_WAIT_MAX: Duration = Duration::from_millis(400);
@@ -103,7 +103,7 @@ impl Lanes {
             lane.waiting.push_back(Waiter { since: now, admit });
             return Verdict::Waiting { lane: index, admitted };
         }
-        // At the beginning of a rush, the oldest requests could no longer end in time.
+        // At the beginning of an overload, the oldest requests could no longer end in time.
         let surplus = lane.waiting.len() - waiting_max;
         lane.waiting.drain(..surplus);
         lane.rule.note_refusal(now);

@@ -115,7 +115,7 @@ impl Budget {
 }
 
 impl Account {
-    /// The account of the request that this task handles.
+    /// The account of the request that this Tokio task handles.
     pub fn current() -> Option<Self> {
         CURRENT.try_with(Self::clone).ok()
     }

@@ -3,12 +3,15 @@
 //! ```text
 //! request ─▶ lane of its work and shard ─ within the limit, or from the node's reserve ─▶ the cluster ─┐
 //!                  ▲                    ├ waits for a pass                                             │
-//!                  │                    └ in a rush: refused at once                                   │
+//!                  │                    └ in overload: refused at once                                 │
 //!                  └──────────────────────────────── the delay of each step ───────────────────────────┘
 //! ```
 //!
 //! REFUSED-MEANS-UNCHANGED: a request is admitted once, before its first step. Its later steps, and the work that the
 //! cluster does by itself, never come here. So work in progress always finishes before new work begins.
+//!
+//! The delay of a step includes every queue on its way: processors, links, mailboxes and the proposer. The queue of
+//! tells is not on that way, so an owner holds a reply back for as long as tells wait.
 
 mod door;
 mod lanes;

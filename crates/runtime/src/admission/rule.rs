@@ -2,7 +2,10 @@
 //!
 //! By Little's law, the delay of a busy cluster grows with the number of requests in progress. So a limit that is scaled
 //! by `target / delay` keeps the cluster busy, and its queues short. A request beyond the limit waits. A queue that goes
-//! away is a burst. One that stays is a *rush*, in which further requests are refused, as in CoDel (RFC 8289).
+//! away is a burst. One that stays is an *overload*, in which further requests are refused, as in CoDel (RFC 8289).
+//!
+//! The delay without load is calculated from round trips and syncs. The lowest delay that a node has seen would be a
+//! bad estimate: one quick rejection makes it too low, and a long overload makes it too high.
 
 use std::{collections::VecDeque, time::Duration};
 use tokio::time::Instant;
@@ -27,9 +30,9 @@ const LIMIT_FIRST: usize = 16;
 const LIMIT_MIN: usize = 2;
 /// A queue in which a request has waited this long is no burst.
 const BURST_WAIT_MAX: Duration = Duration::from_millis(200);
-/// In a rush, the queue holds 1/4 of the limit. That keeps the passes in use, and adds a quarter to the latency.
+/// In an overload, the queue holds 1/4 of the limit. That keeps the passes in use, and adds a quarter to the latency.
 const QUEUE_SHARE: usize = 4;
-/// A rush ends this long after its last refusal.
+/// An overload ends this long after its last refusal.
 const CALM: Duration = Duration::from_secs(1);
 
 /// The delay of a step above which the cluster has too much work. Distance and slow disks are no overload.
@@ -82,7 +85,7 @@ impl Rule {
         self.limit
     }
 
-    /// Maximum number of waiting requests in a rush.
+    /// Maximum number of waiting requests in an overload.
     pub fn queue_max(&self) -> usize {
         self.limit.div_ceil(QUEUE_SHARE)
     }

@@ -23,7 +23,7 @@ struct Request {
     pass: Option<Pass>,
 }
 
-/// The admission of the request that the present task handles.
+/// The admission of the request that the present Tokio task handles.
 pub(crate) enum Current {
     /// This is its first step.
     New(Entry),

@@ -4,6 +4,9 @@
 //! hold all shards ─▶ pin all shards ─▶ header ─▶ (chunk* ─▶ end) per shard ─▶ trailer
 //! ╰── writes wait ─────────────────╯   ╰── writes continue ─────────────────────────╯
 //! ```
+//!
+//! Copies from different moments would contain effects that were received but never sent, or lose effects in transit.
+//! The pause ends by itself, so a backup whose coordinator dies blocks nobody.
 
 use super::{
     BackupHeader, BackupId, ShardHead,

@@ -84,7 +84,7 @@ impl Download {
     /// The next parts, with their shard. `None` after the last part of the last shard.
     pub async fn next(&mut self) -> Result<Option<(GroupId, Vec<Part>)>, BrokenOff> {
         self.request_more();
-        // The next batch may be there already. Other tasks must run between two batches all the same.
+        // The next batch may be there already. Other Tokio tasks must run between two batches all the same.
         quorate_net::yielding::yield_now().await;
         let Some(shard) = self.shards.front_mut() else { return Ok(None) };
         let group = shard.group;

@@ -6,6 +6,8 @@
 //!
 //! A backup of a held cluster records the hold in the same way, with [`HOLD`] and the id of the hold. A restore passes
 //! that record on. So a store can tell that a later backup of the old cluster has no other data than the restored one.
+//!
+//! Equal contents would not prove that, because the original of a restore drill may simply be idle.
 
 use super::{BackupHeader, Origin, ShardHead};
 use crate::{caller::known_shards, request::Unavailable, routing::Router};

@@ -10,6 +10,9 @@
 //! any node: it continues where it stopped.
 //!
 //! A backup of format 1 is read and converted as a whole before the first shard begins.
+//!
+//! Settings of the feed that the new cluster already has stay, as if its app had started after the restore. Replacing
+//! them would put two series of revisions into the shards.
 
 mod batches;
 mod pipeline;

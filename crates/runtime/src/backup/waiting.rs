@@ -3,6 +3,9 @@
 //! The leader of a waiting shard begins no session. So no singleton, consumer or timer runs, and requests get the same
 //! answer as during a restore. A shard that has ever had a session does not wait, so the variable cannot stop a cluster
 //! that is in use.
+//!
+//! `QUORATE_AWAIT_RESTORE` is a variable and no configuration key, because it must reach apps that read no
+//! configuration.
 
 use crate::{caller::known_shards, inspection::hold::HoldAsk, routing::Router};
 use quorate_entity::ShardId;

@@ -13,7 +13,7 @@ pub struct AskOptions {
     pub idempotency: Option<Idempotency>,
     /// Refuse the command unless the entity is at this version.
     pub if_version: Option<u64>,
-    /// Time limit, including retries. `None` uses the configured default. A move to more shards can
+    /// Time limit, including retries. `None` uses the configured default. A resharding can
     /// extend it.
     pub timeout: Option<Duration>,
 }

@@ -2,6 +2,9 @@
 //!
 //! The order tells a field that a later build has added from one that it has removed. The forms decide which nodes
 //! should own the shards: see [`Standing`].
+//!
+//! Only version constants keep a build from owning shards, because two executables of one app, such as those for two
+//! processors, may run side by side for ever.
 
 use quorate_entity::NodeId;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,7 @@
 //! [`Choice`]: a shared setting with a few values, whose default must not change the value of an existing cluster.
+//!
+//! So a node decides the default while it runs. A node without the key reads the catalog first, and declares the
+//! cluster's value. An upgrade or an added node then changes nothing.
 
 use super::{SharedSettings, agreements::Fingerprints};
 

@@ -43,9 +43,10 @@ pub struct State {
     pub shards: u16,
     pub replication_factor: u8,
     pub members: BTreeMap<NodeId, Member>,
-    /// The intended replicas of each group, also of the layout to which a move leads.
+    /// The intended replicas of each group, also of the layout to which a resharding leads.
     pub placements: Vec<Placement>,
-    /// The placements at the founding, or at the beginning of a move. A group may be created with these voters only.
+    /// The placements at the founding, or at the beginning of a resharding. A group may be created with these voters
+    /// only.
     pub founding: Vec<Placement>,
     /// By group, nodes that are no longer intended as replicas but may still vote.
     pub moving: BTreeMap<GroupId, BTreeSet<NodeId>>,
@@ -131,11 +132,11 @@ pub enum Command {
         group: GroupId,
         epoch: u64,
     },
-    /// Begins a move to this number of shards.
+    /// Begins a resharding to this number of shards.
     Grow {
         shards: u16,
     },
-    /// A step of the move to the layout with this number.
+    /// A step of the resharding to the layout with this number.
     StepMove {
         layout: u16,
         step: MoveStep,
@@ -231,7 +232,7 @@ pub enum Rejection {
     LastMember {
         name: String,
     },
-    /// Another move is under way, the number is no multiple, or the numbers of layouts are used up.
+    /// Another resharding is under way, the number is no multiple, or the numbers of layouts are used up.
     CannotGrow,
     Token(TokenRefusal),
 }

@@ -112,8 +112,8 @@ impl View {
 
     /// The voters with which a group may be created, by any of them: those of the founding placement. With other
     /// voters, two logs with different beginnings could exist. If one of the founding voters was replaced or has
-    /// left, the group exists already, or it lost its quorum before it was created. The groups of a move are planned
-    /// while members come and go, so the others of their voters create them in any case.
+    /// left, the group exists already, or it lost its quorum before it was created. The groups of a resharding are
+    /// planned while members come and go, so the others of their voters create them in any case.
     pub fn founding(&self, group: GroupId) -> Option<&Placement> {
         let placement = self.founding.iter().find(|placement| placement.group == group)?;
         (group.layout() > Some(0) || placement.replicas.iter().all(|node| self.is_member(*node))).then_some(placement)

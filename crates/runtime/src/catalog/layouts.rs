@@ -1,4 +1,4 @@
-//! The layouts of a cluster, and its move to one with more shards.
+//! The layouts of a cluster, and the resharding from one to the next.
 //!
 //! ```text
 //! Begin ─▶ the shards are copied ─ Seal ─▶ they finish the copy ─ Switch ─▶ the new layout serves
@@ -12,8 +12,8 @@
 use quorate_entity::{GroupId, ShardId};
 use serde::{Deserialize, Serialize};
 
-/// Maximum number of moves, also cancelled ones. Keys begin with their group's number, and the keys of generations begin
-/// like those of group 26,469.
+/// Maximum number of reshardings, also cancelled ones. Keys begin with their group's number, and the keys of
+/// generations begin like those of group 26,469.
 pub const MOVES_MAX: usize = 24;
 
 /// One complete set of shards.
@@ -24,7 +24,7 @@ pub struct Layout {
     pub shards: u16,
 }
 
-/// All layouts. It has its default value until the first move begins.
+/// All layouts. It has its default value until the first resharding begins.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Layouts {
     /// The number of the layout that serves.
@@ -32,11 +32,11 @@ pub struct Layouts {
     pub next: Option<Move>,
     /// Layouts that never serve again. Nodes delete their groups.
     pub retired: Vec<Layout>,
-    /// The reason why the last move was cancelled.
+    /// The reason why the last resharding was cancelled.
     pub cancelled: Option<String>,
 }
 
-/// A move that has neither switched nor been cancelled.
+/// A resharding that has neither switched nor been cancelled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Move {
     pub from: Layout,
@@ -49,7 +49,7 @@ pub struct Move {
     pub is_sealing: bool,
 }
 
-/// A step of a move. It does nothing unless it follows the present step.
+/// A step of a resharding. It does nothing unless it follows the present step.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MoveStep {
     Seal { attempt: u32 },
@@ -71,7 +71,7 @@ impl Layout {
         group.layout() == Some(self.number)
     }
 
-    /// True if a move can lead from this layout to one with this many shards.
+    /// True if a resharding can lead from this layout to one with this many shards.
     pub fn can_grow_to(self, shards: u16) -> bool {
         shards > self.shards && shards <= GroupId::SHARDS_MAX && shards.is_multiple_of(self.shards)
     }
@@ -98,7 +98,7 @@ impl Move {
 }
 
 impl Layouts {
-    /// The number for the layout of a further move; `None` if they are used up.
+    /// The number for the layout of a further resharding; `None` if they are used up.
     pub fn unused_number(&self) -> Option<u16> {
         (self.retired.len() < MOVES_MAX).then_some(self.retired.len() as u16 + 1)
     }
@@ -115,7 +115,7 @@ impl Layouts {
         self.retired.iter().flat_map(|layout| layout.groups())
     }
 
-    /// Takes a step of the move. Returns the layout that it retires.
+    /// Takes a step of the resharding. Returns the layout that it retires.
     pub(super) fn take(&mut self, step: &MoveStep) -> Option<Layout> {
         let next = self.next.as_mut()?;
         let retired = match step {

@@ -3,6 +3,8 @@
 //! The catalog is a separate entity ([`Catalog`], id [`CATALOG_ID`]) in its own Raft group, so the member list and
 //! the shard map change only through consensus. [`bootstrap`] forms one cluster from a seed list, in whatever order
 //! the nodes start. [`Identity`] is the part that a node keeps on disk.
+//!
+//! A state machine of its own would need its own code for terms, snapshots and recovery.
 
 mod agreements;
 pub mod bootstrap;

@@ -1,4 +1,10 @@
 //! Assigns shards to nodes.
+//!
+//! Assigning the shards in turn to the sorted nodes would move nearly all of them at each join. The price of balancing
+//! after the hashing is that a join moves about twice as many replicas as the new node needs.
+//!
+//! Zones have no weights, because weights could silently put two replicas of a shard into one zone. They have no
+//! hierarchy, because clusters of this size need none.
 
 mod owners;
 

@@ -4,6 +4,11 @@
 //! that a value has changed, but they confirm no guess: one of 65,536 wrong values has the same bits.
 //!
 //! A suspended job handler is stored like a setting that waits for an operator, under its [`suspension_key`].
+//!
+//! A restore does not refuse another kind of gateway, because drills restore into the sandbox. It stores the difference
+//! in the catalog before a shard opens, and payments wait. A node's copy of the catalog may be older, so its first
+//! payment in a restored shard waits for one read of the catalog's owner. A backup of a waiting cluster keeps the
+//! original's fingerprint, so a second restore does not hide the difference.
 
 use super::{
     Later,

@@ -89,7 +89,7 @@ fn backlog(state: &AppliedState, registry: &Registry) -> Backlog {
     Backlog { added: (state.meta.next_effect, state.meta.next_timer), first: timer.into_iter().chain(effect).min() }
 }
 
-/// The time of an effect's next step. `None` for a task that is done outside the cluster, and for replies that wait for
+/// The time of an effect's next step. `None` for a job that is done outside the cluster, and for replies that wait for
 /// their asks, which may be dead letters.
 fn due_ms(outgoing: &Outgoing, registry: &Registry) -> Option<u64> {
     let queued = match &outgoing.delivery {
@@ -105,6 +105,6 @@ fn due_ms(outgoing: &Outgoing, registry: &Registry) -> Option<u64> {
     let of_queue = queue.deadline.map(|deadline| queued.queued_at_ms.saturating_add(millis(deadline)));
     let is_too_late = queued.deadline_ms.or(of_queue).is_some_and(|deadline_ms| queued.next_at_ms >= deadline_ms);
     let has_attempts = queued.attempts < queued.task.retry.or(queue.retry).or(Retry::BUILT_IN).attempts_max;
-    // A task that is given up only has to tell its entity.
+    // A job that is given up only has to tell its entity.
     Some(if has_attempts && !is_too_late { queued.next_at_ms } else { 0 })
 }

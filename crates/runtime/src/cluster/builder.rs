@@ -1,4 +1,4 @@
-//! [`Builder`]: collects entity types and task handlers, then starts one or several nodes with them.
+//! [`Builder`]: collects entity types and job handlers, then starts one or several nodes with them.
 
 mod engines;
 mod start;
@@ -39,7 +39,7 @@ use std::{
     time::Duration,
 };
 
-/// Collects entity types and task handlers before a node starts.
+/// Collects entity types and job handlers before a node starts.
 #[must_use = "a builder does nothing until it is started"]
 pub struct Builder {
     registry: Registry,
@@ -277,7 +277,7 @@ impl Builder {
     }
 }
 
-/// Registers the entity with the settings of the feed, and the task of its owner.
+/// Registers the entity with the settings of the feed, and the Tokio task of its owner.
 fn register_feed(extension: &mut Extension<'_>) {
     extension.registry.add_entity::<StoredSettings>();
     let node = extension.node();

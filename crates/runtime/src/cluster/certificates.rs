@@ -49,7 +49,7 @@ impl Certificates {
         if watched.is_empty() {
             return;
         }
-        // A disk that hangs must block only this task.
+        // A disk that hangs must block only this Tokio task.
         let read = tokio::task::spawn_blocking(move || watched.iter().for_each(|one| one.read_again()));
         if let Err(error) = read.await {
             tracing::error!("the certificates cannot be checked: {error}");

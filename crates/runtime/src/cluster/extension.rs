@@ -92,18 +92,18 @@ impl Extension<'_> {
         self.registry.add_handler_of::<P>(name, typed_handler(handler));
     }
 
-    /// Divides the tasks of a handler into kinds, by their payloads. Under a service's rate limit, each kind has its own
+    /// Divides the jobs of a handler into kinds, by their payloads. Under a service's rate limit, each kind has its own
     /// rate, so that the backlog of one kind does not delay the others.
     #[doc(hidden)]
     pub fn task_kinds(&mut self, handler: &str, kind_of: fn(&[u8]) -> &'static str) {
         self.registry.task_kinds.insert(handler.to_owned(), kind_of);
     }
 
-    /// Has the tasks done that have no handler in this program, for example by programs in other languages. The limits of
-    /// [`TaskQueue`](super::TaskQueue) do not apply to these tasks, and there is no timeout but their deadline: `fallback`
-    /// may wait for a result as long as it takes. It is called again with the same
+    /// Sets the function for the jobs without a handler in this program. It can pass them to programs in other
+    /// languages. The limits of [`TaskQueue`](super::TaskQueue) do not apply to these jobs, and there is no timeout but
+    /// their deadline: `fallback` may wait for a result as long as it takes. It is called again with the same
     /// [`TaskContext::idempotency_key`] after [`TaskError::Retry`], and by the next owner of the shard. Only
-    /// [`TaskError::Fatal`] counts as a failed attempt; it gives the task up.
+    /// [`TaskError::Fatal`] counts as a failed attempt; it gives the job up.
     pub fn task_fallback<Fut>(&mut self, fallback: impl Fn(TaskContext, TimedTask) -> Fut + Send + Sync + 'static)
     where
         Fut: Future<Output = Result<Vec<u8>, TaskError>> + Send + 'static,
@@ -134,14 +134,14 @@ impl Extension<'_> {
     }
 
     /// Runs a service at the owner of each shard. `open` is called for each shard that this node begins to own. It
-    /// is called again after a pause if it panics, or if a task from [`OwnedShard::spawn`] does.
+    /// is called again after a pause if it panics, or if a Tokio task from [`OwnedShard::spawn`] does.
     pub fn owner_service<S: OwnerService>(&mut self, open: impl Fn(OwnedShard) -> Arc<S> + Send + Sync + 'static) {
         self.owner_services.add(open);
     }
 
     /// Runs a future in the background at the owner of each shard. It is dropped when this node no longer owns the shard,
     /// or is cut off from its majority.
-    /// `run` itself is called before the shard's first command, timer or task, and again after a panic.
+    /// `run` itself is called before the shard's first command, timer or job, and again after a panic.
     pub fn owner_task<Fut>(&mut self, run: impl Fn(OwnedShard) -> Fut + Send + Sync + 'static)
     where
         Fut: Future<Output = ()> + Send + 'static,

@@ -203,7 +203,7 @@ impl Cluster {
     }
 
     /// Lets time pass in a `Cluster::in_memory`, and returns when all that was due has settled: timers, tells,
-    /// attempts of tasks, and the effects that they lead to. The clock stops at each timer on its way, so a timer that
+    /// attempts of jobs, and the effects that they lead to. The clock stops at each timer on its way, so a timer that
     /// sets the next one fires for each period. It does not wait for tasks that workers outside the cluster do.
     ///
     /// Real time passes as well. With [`Duration::ZERO`], it only waits, for example after

@@ -161,7 +161,7 @@ impl Cluster {
         Step::begin(&self.node().door, self.is_client, &router, Work { verb: "ask", name, group }, timeout).await
     }
 
-    /// The refusal of a request to this route, if a rush makes it certain before the request is read.
+    /// The refusal of a request to this route, if an overload makes it certain before the request is read.
     pub fn early_refusal(&self, method: &str, route: &str) -> Option<BoxFuture<'static, Unavailable>> {
         let door = &self.node().door;
         let door = door.refuse_early(method, route).then(|| door.clone())?;
@@ -189,7 +189,7 @@ impl Cluster {
     }
 
     /// Stops an entity: it refuses all commands until [`Cluster::resume_entity`]. It can still be read. Commands from
-    /// other entities, timers and tasks wait. Like everything that is refused for `shard.refusals_for`, they become
+    /// other entities, timers and jobs wait. Like everything that is refused for `shard.refusals_for`, they become
     /// dead letters after that time.
     ///
     /// # Errors
@@ -343,8 +343,8 @@ impl Cluster {
     }
 
     /// Returns `deadline`, or a later time if a switch to more shards delays requests. That time is 8 seconds
-    /// after a move or an attempt to switch has begun or ended, and the node retries its own requests until then. Use
-    /// this for a wait of your own that must not fail because of a move.
+    /// after a resharding or an attempt to switch has begun or ended, and the node retries its own requests until then.
+    /// Use this for a wait of your own that must not fail because of a resharding.
     pub fn extend_for_switch(&self, deadline: Instant) -> Instant {
         self.node().roster.member.get().cloned().map_or(deadline, |member| member.router.extend_for_switch(deadline))
     }

@@ -34,7 +34,7 @@ impl Cluster {
         Feeds(self.caller().await?).status().await
     }
 
-    /// Tasks that have not ended, after `after`: at most `limit`, and at most 100.
+    /// Jobs that have not ended, after `after`: at most `limit`, and at most 100.
     pub async fn tasks(&self, after: Option<EffectId>, limit: usize) -> Result<Page<TaskStatus>, Unavailable> {
         self.effects().await?.tasks(after, limit).await
     }
@@ -48,12 +48,12 @@ impl Cluster {
         self.effects().await?.dead_letters(after, limit).await
     }
 
-    /// One dead letter, with the payload of its task or the command of its tell.
+    /// One dead letter, with the payload of its job or the command of its tell.
     pub async fn dead_letter(&self, id: EffectId) -> Result<Option<(DeadLetterStatus, Vec<u8>)>, Unavailable> {
         self.effects().await?.dead_letter(id).await
     }
 
-    /// Retries a dead letter, with its full number of attempts and its full time. A task's handler gets the same key
+    /// Retries a dead letter, with its full number of attempts and its full time. A job's handler gets the same key
     /// as before. If it fails permanently again, it becomes a new dead letter.
     pub async fn retry_dead_letter(
         &self,
@@ -100,7 +100,7 @@ impl Cluster {
         receipt::check(self.node().roster.member.get().cloned(), receipt)
     }
 
-    /// Checks a move to `shards` shards, and says what it would need. Changes nothing.
+    /// Checks a resharding to `shards` shards, and says what it would need. Changes nothing.
     ///
     /// # Errors
     /// Those that [`Cluster::grow`] would have.
@@ -109,10 +109,10 @@ impl Cluster {
         Box::pin(resharding.plan(shards, Replicas(&resharding.0).wrong_shard())).await
     }
 
-    /// Begins a move to `shards` shards, which must be a multiple of the present number. The cluster copies its data in
-    /// the background, and then switches once, with a short pause. [`Cluster::growth`] shows the progress.
+    /// Begins a resharding to `shards` shards, which must be a multiple of the present number. The cluster copies its
+    /// data in the background, and then switches once, with a short pause. [`Cluster::growth`] shows the progress.
     ///
-    /// It does nothing if this move is under way, or if the cluster has this number of shards.
+    /// It does nothing if this resharding is under way, or if the cluster has this number of shards.
     ///
     /// # Errors
     /// [`GrowError`].
@@ -121,8 +121,8 @@ impl Cluster {
         Resharding(self.member().await?).begin(&plan).await
     }
 
-    /// Cancels the move that is under way. The old shards go on, and the copy is deleted. Repeating the call changes
-    /// nothing.
+    /// Cancels the resharding that is under way. The old shards go on, and the copy is deleted. Repeating the call
+    /// changes nothing.
     ///
     /// # Errors
     /// [`GrowError::NoMove`] if the cluster has switched before.
@@ -130,7 +130,7 @@ impl Cluster {
         Resharding(self.member().await?).cancel().await
     }
 
-    /// The number of shards, and the progress of a move.
+    /// The number of shards, and the progress of a resharding.
     ///
     /// # Errors
     /// The catalog has no quorum.

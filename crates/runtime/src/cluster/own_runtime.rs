@@ -1,4 +1,9 @@
-//! [`OwnRuntime`]: the threads of a node with a network, which an app's tasks cannot block.
+//! [`OwnRuntime`]: the threads of a node with a network, which an app's Tokio tasks cannot block.
+//!
+//! Nothing can take the work from a thread that the app blocks unseen, so the node needs a runtime of its own. A
+//! request from the app to an entity then crosses between the runtimes twice. The program `quorate` has no code that
+//! blocks, so it uses one runtime. So do nodes without a network: they have no link to lose, and tests may control
+//! their time.
 
 use crate::node::Node;
 use futures::future::BoxFuture;

@@ -46,7 +46,7 @@ impl ShardFeed {
         page.unwrap_or_else(|| Err(Unavailable::ShuttingDown.into()))
     }
 
-    /// The cursors that continue one from before a move to more shards, each with its shard. This shard is among them.
+    /// The cursors that continue one from before a resharding, each with its shard. This shard is among them.
     /// Together they have every change after `cursor`. The list is empty if [`FeedError::Reset`] has another cause.
     ///
     /// # Errors

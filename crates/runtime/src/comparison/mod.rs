@@ -61,7 +61,7 @@ pub async fn watch(member: InCluster, host: Arc<ShardHost>) {
         tokio::select! {
             () = sleep(pause), if !pause.is_zero() => {}
             Ok(()) = leadership.changed() => {}
-            // The machine outlives this task.
+            // The machine outlives this Tokio task.
             _ = standing.changed() => {}
         }
     }

@@ -130,7 +130,7 @@ impl Request for ListReplicas {
     }
 }
 
-/// The status of this node's replicas, without those that a move fills or has retired.
+/// The status of this node's replicas, without those that a resharding fills or has retired.
 pub fn replica_statuses(router: &Router) -> Vec<ReplicaStatus> {
     router.serving_hosts().iter().map(|host| replica_status(host)).collect()
 }

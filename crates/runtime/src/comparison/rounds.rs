@@ -35,7 +35,7 @@ const ATTEMPTS: usize = 4;
 const MOVE_TICK: Duration = Duration::from_millis(100);
 /// A node begins no round for this many intervals after one was postponed. The pins of that round end meanwhile.
 const POSTPONED_INTERVALS: u32 = 20;
-/// A move repeats a scan that has failed after this time.
+/// A resharding repeats a scan that has failed after this time.
 const MOVE_RETRY_PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, PartialEq, Eq)]
@@ -69,7 +69,7 @@ pub async fn run(member: InCluster) {
     }
 }
 
-/// Compares the replicas of the shards that a move to more shards has copied from this node.
+/// Compares the replicas of the shards that a resharding has copied from this node.
 pub async fn run_for_moves(member: InCluster) {
     let mut layouts = member.router.layouts();
     while layouts.wait_for(|layouts| layouts.next.is_some()).await.is_ok() {

@@ -1,7 +1,9 @@
 //! Pins and scans the rows of a replica for a comparison.
 //!
 //! A pin keeps old files. So a node runs one routine scan at a time, and declines pins while a long one runs. Scans that
-//! a move to more shards waits for need no turn. A scan has no timeout. If the store revokes its pin, it is repeated later.
+//! a resharding waits for need no turn. A scan has no timeout. If the store revokes its pin, it is repeated later.
+//!
+//! Comparing ranges of keys would make the pins shorter, but would need other messages.
 
 use super::turn::{BUSY_PARTS, HURRIED_PARTS, IDLE_PARTS, ScanTurn};
 use crate::{
@@ -28,7 +30,7 @@ pub const PIN_WAIT: Duration = Duration::from_secs(2);
 const PIN_KEPT: Duration = Duration::from_secs(5);
 /// A routine scan puts shorter rests off, because each wake-up has a cost.
 const REST_MIN: Duration = Duration::from_millis(100);
-/// The work between two rests of a scan that a move to more shards waits for.
+/// The work between two rests of a scan that a resharding waits for.
 const AWAITED_WORK: Duration = Duration::from_millis(10);
 /// A scan that rests checks this often whether it is still needed.
 const REST_MAX: Duration = Duration::from_secs(1);
@@ -62,7 +64,7 @@ struct ScanState {
 struct Pinned {
     scan: DigestScan,
     generation: u32,
-    /// True if a move waits for the result.
+    /// True if a resharding waits for the result.
     is_awaited: bool,
 }
 
@@ -159,7 +161,7 @@ async fn digest(
     let mut pace = Pace::default();
     loop {
         let parents = parents_of_waiting_move(host);
-        // A move needs a scan that has begun after its copy.
+        // A resharding needs a scan that has begun after its copy.
         let is_outdated = host.machine().generation() != pinned.generation || parents.is_some() != pinned.is_awaited;
         if is_outdated || host.machine().is_barred() {
             return Ok(None);
@@ -190,7 +192,7 @@ async fn digest(
     }
 }
 
-/// The number of old shards, if a move has copied this one.
+/// The number of old shards, if a resharding has copied this one.
 fn parents_of_waiting_move(host: &ShardHost) -> Option<u16> {
     host.machine().look(|state| {
         let outflow = state.moving.outflow()?;

@@ -4,7 +4,7 @@
 //! the owner of each shard: stored cursor ─▶ page ─▶ function ─▶ stored cursor ─▶ …
 //! ```
 //!
-//! After a move to more shards, a reader stores the cursors of all successors before its own. So a new shard either has a
+//! After a resharding, a reader stores the cursors of all successors before its own. So a new shard either has a
 //! cursor, or can compute it from that of an old shard.
 
 use super::{

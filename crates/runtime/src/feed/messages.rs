@@ -23,7 +23,7 @@ pub enum Start {
     At(Position),
 }
 
-/// The place at which a position from before a move goes on, in each shard that descends from its own.
+/// The place at which a position from before a resharding goes on, in each shard that descends from its own.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Succession {
     pub position: Position,

@@ -102,7 +102,7 @@ impl Pages<'_> {
         })
     }
 
-    /// The cursors that continue one from before a move to more shards, each with its shard.
+    /// The cursors that continue one from before a resharding, each with its shard.
     pub async fn successors(&self, cursor: &FeedCursor) -> Result<Vec<(ShardId, FeedCursor)>, Unavailable> {
         let Start::At(position) = &cursor.start else { return Ok(Vec::new()) };
         let is_of_shard = cursor.shard == Some(self.shard) && self.shard.0 < self.feeds.0.router().shards();

@@ -89,7 +89,7 @@ impl Request for SetFeed {
     }
 }
 
-/// Asks where a position from before a move to more shards goes on.
+/// Asks where a position from before a resharding goes on.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct FindSuccession(pub Position);
 

@@ -37,7 +37,7 @@ type Make<A> = dyn Fn(&str, u64) -> Option<(A, <A as Actor>::Arguments)> + Send 
 
 pub struct Typed<A: Hosted>(pub Box<Make<A>>);
 
-/// An actor, and the task that runs it.
+/// An actor, and the Tokio task that runs it.
 pub type Started = (ActorCell, JoinHandle<()>);
 /// The encoded reply; `None` if the actor has sent none that can be encoded. Dropping it closes the reply port.
 pub type Reply = BoxFuture<'static, Option<Vec<u8>>>;

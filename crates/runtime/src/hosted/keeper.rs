@@ -1,6 +1,6 @@
 //! Starts, stops and restarts the actor of one id.
 //!
-//! Each idle actor has such a task, so the steps that do not last are boxed.
+//! Each idle actor has such a Tokio task, so the steps that do not last are boxed.
 
 use super::{
     Actors, HostedActors,

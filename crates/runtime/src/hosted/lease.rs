@@ -7,6 +7,10 @@
 //! ```
 //!
 //! Both sides use only their own monotonic clocks.
+//!
+//! The lease is an ordinary entity, which resharding and backups already carry. Its fence is stored there, because a
+//! Raft term starts again in a new shard. An actor that starts on demand has no lease, because each would cost a write
+//! per second.
 
 use super::HostedActors;
 use crate::{

@@ -229,7 +229,7 @@ impl Mailbox {
         None
     }
 
-    /// Takes back the requests that an instance has not begun. Call it only after that instance's task has ended.
+    /// Takes back the requests that an instance has not begun. Call it only after that instance's Tokio task has ended.
     /// `remake` makes the message of a cast again.
     pub fn take_back(&mut self, remake: impl Fn(&mut Cast) -> Option<Message>) {
         self.handling = None;

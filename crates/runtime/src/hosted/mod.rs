@@ -79,7 +79,7 @@ pub struct HostedType {
     instances: TaskTracker,
     /// The number of keepers whose shard has left, by their id.
     stopping: Mutex<BTreeMap<Arc<str>, usize>>,
-    /// Those keepers, and the tasks that pass casts on.
+    /// Those keepers, and the Tokio tasks that pass casts on.
     leaving: TaskTracker,
     /// Cancel it when the node stops. That kills the actors that are left.
     pub node_stopped: CancellationToken,

@@ -30,7 +30,7 @@ const LOST_WORK_TIME: Duration = Duration::from_secs(1);
 /// The reason for which the keeper stops an instance.
 #[derive(Clone, Copy)]
 pub enum Stop {
-    /// A hand-over, a move, the stop of the node, or idleness.
+    /// A hand-over, a resharding, the stop of the node, or idleness.
     Planned {
         began: Instant,
     },
@@ -76,7 +76,7 @@ impl Hosting {
 }
 
 impl Instance {
-    /// Returns after the end of the actor's task: `true` if it was killed for lack of time.
+    /// Returns after the end of the actor's Tokio task: `true` if it was killed for lack of time.
     pub async fn stop(&mut self, why: Stop, slot: &Slot, hosting: &Hosting, lease: Option<&Holder<'_>>) -> bool {
         let actor = &self.actor;
         let is_late = tokio::select! {

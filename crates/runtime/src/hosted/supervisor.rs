@@ -27,8 +27,8 @@ impl Supervisor {
         Ok(self.0.get_or_try_init(start).await?.get_cell())
     }
 
-    /// The reason of an actor whose task has ended, if it has one. The actor's state is dropped before this returns,
-    /// because ractor handles supervision events before messages.
+    /// The reason of an actor whose Tokio task has ended, if it has one. The actor's state is dropped before this
+    /// returns, because ractor handles supervision events before messages.
     pub async fn take_end(&self, actor: ActorId) -> Option<Ended> {
         let (reply, end) = oneshot::channel();
         self.0.get()?.cast(TakeEnd(actor, reply)).ok()?;

@@ -1,4 +1,4 @@
-//! Tasks and dead letters of the whole cluster. The owners of all shards are asked, a few at a time, in the order of
+//! Jobs and dead letters of the whole cluster. The owners of all shards are asked, a few at a time, in the order of
 //! the shards. Operators also retry and discard dead letters.
 
 use super::effects::{
@@ -36,7 +36,7 @@ pub enum ResolveError {
     Unavailable(#[from] Unavailable),
 }
 
-/// The tasks and dead letters of all shards.
+/// The jobs and dead letters of all shards.
 pub struct AllEffects {
     pub router: Router,
     pub timeout: Duration,

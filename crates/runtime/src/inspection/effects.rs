@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 /// Maximum number of entries on a page. An answer contains one more, to show that there is another page.
 pub const PAGE_MAX: usize = 100;
 
-/// A task in the outbox.
+/// A job in the outbox.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskStatus {
     /// The job's shard, and its number in the outbox.
@@ -30,7 +30,7 @@ pub struct TaskStatus {
     pub handler: String,
     /// The entity's own label for the job.
     pub tag: String,
-    /// The entity that requested the task.
+    /// The entity that requested the job.
     pub entity: EntityKey,
     /// The job's state, as the shard's owner sees it.
     pub state: TaskState,
@@ -40,7 +40,7 @@ pub struct TaskStatus {
     pub attempts_max: u32,
     /// Earliest time of the next attempt; `None` if it may start at once.
     pub next_attempt_at_ms: Option<u64>,
-    /// The time at which the task is given up.
+    /// The time at which the job is given up.
     pub deadline_at_ms: Option<u64>,
     /// The time of the request, or of the operator's retry.
     pub queued_at_ms: u64,
@@ -286,7 +286,7 @@ fn task_status(owner: &Owner, number: u64, from: &EntityKey, queued: &QueuedTask
     }
 }
 
-/// The part of a tag that operators see. Text after a NUL character is only for the entity and the task fallback.
+/// The part of a tag that operators see. Text after a NUL character is only for the entity and the job fallback.
 fn shown_tag(tag: &str) -> String {
     shorten(tag.split('\0').next().unwrap_or_default().to_owned())
 }
@@ -356,7 +356,7 @@ pub async fn discard_letters(owner: &Owner, numbers: &[u64]) -> Result<Result<()
     Ok(if applied.contains(&false) { Err(Unavailable::OutcomeUnknown { shard: session.shard }) } else { Ok(()) })
 }
 
-/// The command that tells an entity that its task was discarded, if it wants one.
+/// The command that tells an entity that its job was discarded, if it wants one.
 fn discard_notice(session: &Session, number: u64) -> Result<Option<Versioned>, Error> {
     let Some(letter) = session.machine.look(|state| state.letters.read(&state.overlay, number))? else {
         return Ok(None);

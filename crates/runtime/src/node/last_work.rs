@@ -20,7 +20,7 @@ pub async fn as_service(service: impl Future<Output = ()>) {
 pub struct AwaitedServices(TaskTracker);
 
 impl AwaitedServices {
-    /// Makes the stop wait for the calling service. It does nothing in other tasks.
+    /// Makes the stop wait for the calling service. It does nothing in other Tokio tasks.
     pub fn wait_for_caller(&self) {
         _ = AWAITED.try_with(|awaited| _ = awaited.set(self.0.token()));
     }

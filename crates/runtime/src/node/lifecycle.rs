@@ -1,4 +1,4 @@
-//! A node's phase, its end, and the tasks that run until then.
+//! A node's phase, its end, and the Tokio tasks that run until then.
 
 use super::{
     events::{Fault, Feed},

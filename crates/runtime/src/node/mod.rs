@@ -1,7 +1,7 @@
 //! One node: its parts, its start and its stop.
 //!
-//! Each part owns its state, and holds handles only of the parts below it. No part holds the [`Node`]: the task of
-//! `stop` keeps it alive until it has stopped.
+//! Each part owns its state, and holds handles only of the parts below it. No part holds the [`Node`]: the Tokio task
+//! of `stop` keeps it alive until it has stopped.
 
 mod agreements;
 pub mod audit;

@@ -20,7 +20,7 @@ use std::{
 pub struct Node {
     pub config: Arc<Config>,
     pub registry: Arc<Registry>,
-    /// The services and tasks that apps run at the owner of each shard.
+    /// The services and Tokio tasks that apps run at the owner of each shard.
     pub services: Services,
     /// The builder's attachment.
     pub attachment: OnceLock<Option<Arc<dyn Any + Send + Sync>>>,

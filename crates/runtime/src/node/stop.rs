@@ -16,7 +16,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 struct Release(Arc<Node>);
 
 impl Node {
-    /// Spawns the task that keeps this node alive until it has stopped, and that stops it once it is abandoned.
+    /// Spawns the Tokio task that keeps this node alive until it has stopped, and that stops it once it is abandoned.
     pub(super) fn stop_when_abandoned(self: &Arc<Self>) {
         let release = Release(self.clone());
         supervision::spawn(async move { release.0.until_stopped().await });

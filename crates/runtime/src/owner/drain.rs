@@ -1,6 +1,9 @@
 //! Lets work in progress finish before a planned end of its session.
 //!
 //! PLANNED-END-DROPS-NO-REPLY: during a drain, no request begins, and none leaves an idle wait. Their callers ask again.
+//!
+//! A worker's lease that commits, and whose reply is dropped, costs its task an attempt. Storing each reply instead
+//! would cost a write for every lease. A long poll that has changed nothing is not waited for.
 
 use std::time::Duration;
 use tokio::sync::watch;

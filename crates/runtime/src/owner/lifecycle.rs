@@ -1,4 +1,4 @@
-//! [`Owner`]: opens a session, starts its tasks, and ends it.
+//! [`Owner`]: opens a session, starts its Tokio tasks, and ends it.
 
 use super::{
     attached::Attached,
@@ -43,7 +43,7 @@ pub struct Setup {
     /// The limit for large commands, if the node has a `node.memory_max`.
     pub backlog_bytes_max: Option<usize>,
     pub clock: ClusterClock,
-    /// The node's task queues, shared by its shards.
+    /// The node's job queues, shared by its shards.
     pub queues: Queues,
     pub threads: Threads,
     pub spawner: Spawner,

@@ -11,7 +11,7 @@ use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout};
 
 const TICK: Duration = Duration::from_secs(2);
-/// Up to this many records are not worth a log entry before [`FEW_KEPT_FOR`] has passed, or a move begins.
+/// Up to this many records are not worth a log entry before [`FEW_KEPT_FOR`] has passed, or a resharding begins.
 const FEW_RECORDS: usize = 256;
 const FEW_KEPT_FOR: Duration = Duration::from_secs(60);
 /// Maximum number of senders that are asked in one tick.
@@ -22,7 +22,7 @@ pub(super) async fn forget_settled(session: Arc<Session>) {
     let mut watermarks = BTreeMap::new();
     let mut asked_at = Instant::now();
     while !matches!(timeout(TICK, layouts.changed()).await, Ok(Err(_))) {
-        // A move copies each record once for each pair of new shards.
+        // A resharding copies each record once for each pair of new shards.
         let is_moving = layouts.borrow().next.is_some();
         let mut senders = session.machine.look(|state| state.received.senders_with_records());
         senders.retain(|sender| watermarks.insert(sender.shard, sender.below) == Some(sender.below) || is_moving);

@@ -1,4 +1,4 @@
-//! [`Session`]: the handles that all tasks of an owner share.
+//! [`Session`]: the handles that all Tokio tasks of an owner share.
 
 use super::{lost::OwnerLost, other_shards::OtherShards, proposer::Submitter, threads::Threads};
 use crate::{

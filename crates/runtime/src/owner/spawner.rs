@@ -1,4 +1,4 @@
-//! [`Spawner`]: runs the tasks that a node cannot do without.
+//! [`Spawner`]: runs the Tokio tasks that a node cannot do without.
 
 use futures::future::BoxFuture;
 use quorate_net::__private::supervision::{self, Panicked};

@@ -248,7 +248,7 @@ impl AppliedState {
     }
 
     /// The lowest number of a tell in the outbox, or the next number if there is none. Receivers ignore lower numbers, so
-    /// a late copy of a dead letter has no effect. Tasks do not count, because they can wait for months.
+    /// a late copy of a dead letter has no effect. Jobs do not count, because they can wait for months.
     pub fn first_waiting_tell(&self) -> u64 {
         self.outbox.first_tell().unwrap_or(self.meta.next_effect + 1)
     }

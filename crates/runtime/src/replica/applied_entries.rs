@@ -1,10 +1,12 @@
 //! An index of the log entries that a shard has applied most recently. Receipts are checked against it.
 //!
-//! The log is purged after checkpoints, so this index is part of the applied state. It consists of pages of
+//! The log is truncated after checkpoints, so this index is part of the applied state. It consists of pages of
 //! `PAGE_ENTRIES` entries, which are collected in memory and written with the next checkpoint. After a crash, the
 //! replica applies the missing entries again, and so records them again.
 //!
 //! An entry takes about seven bytes on disk. Recording one is a push onto a vector.
+//!
+//! A receipt is no signature. A hash tree would serve clients that distrust the cluster, which is not a goal.
 
 use super::rows::{encode, keys, overlay::Overlay};
 use crate::replica::rows::RowKind;

@@ -33,7 +33,7 @@ pub enum Item {
     Change(Change),
     /// Removes delivered effects from the outbox.
     EffectsDone(Vec<u64>),
-    /// An attempt of a task failed; the next one may start at `retry_at_ms`.
+    /// An attempt of a job failed; the next one may start at `retry_at_ms`.
     TaskFailed {
         number: u64,
         attempts: u32,
@@ -66,7 +66,7 @@ pub enum Item {
     DiscardDeadLetter {
         number: u64,
         answer: Option<KeyedAnswer>,
-        /// The command that tells the entity, if the dead letter is a task.
+        /// The command that tells the entity, if the dead letter is a job.
         notice: Option<Versioned>,
     },
     /// The entity rejected a command with an idempotency key, at version `base_version`. The rejection is stored as the
@@ -99,7 +99,7 @@ pub enum Item {
     Feed(FeedStep),
     /// Declares or builds indexes.
     Index(IndexStep),
-    /// A step of a move to more shards.
+    /// A step of a resharding.
     Move(moving::Step),
     /// The shard `source` has settled all its tells with lower numbers.
     TellsDone {

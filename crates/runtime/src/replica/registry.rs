@@ -1,4 +1,4 @@
-//! The entity types and task handlers of this node, behind uniform interfaces.
+//! The entity types and job handlers of this node, behind uniform interfaces.
 
 pub mod app_code;
 mod build;
@@ -25,7 +25,7 @@ use std::{
 };
 use typed::Typed;
 
-/// All entity types and task handlers of this node. They are the same on all nodes of a cluster, except during a
+/// All entity types and job handlers of this node. They are the same on all nodes of a cluster, except during a
 /// rolling upgrade.
 #[derive(Default, Clone)]
 pub struct Registry {

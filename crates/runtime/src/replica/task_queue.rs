@@ -1,8 +1,13 @@
-//! Task queues: the concurrency and the rate of one handler's attempts on this node.
+//! Job queues: the concurrency and the rate of one handler's attempts on this node.
 //!
-//! All tasks of one handler on one node share one queue, whichever shards they come from. A rate for the whole cluster
+//! All jobs of one handler on one node share one queue, whichever shards they come from. A rate for the whole cluster
 //! is divided among the nodes, by the number of shards that each owns. That needs no agreement between nodes, but one
 //! node cannot use the part that another leaves unused. See docs/internals/design.md#jobs.
+//!
+//! Permits from an entity would be exact, but cost a commit for each attempt. Permits from the memory of one owner
+//! would let one unavailable shard stop all jobs. The limit on concurrency applies to each node, because a share of it
+//! would be rounded down to zero, or exceed the limit. Attempts are evenly spaced, so the rate respects a provider's
+//! limit over any window of time.
 
 use quorate_entity::Retry;
 use quorate_net::Invalid;
@@ -11,7 +16,7 @@ use std::time::Duration;
 /// The lowest rate: one attempt a day.
 const RATE_MIN: f64 = 1.0 / 86_400.0;
 
-/// Options for the tasks of one handler. The defaults come from the configuration and from [`Retry::BUILT_IN`].
+/// Options for the jobs of one handler. The defaults come from the configuration and from [`Retry::BUILT_IN`].
 /// Register the same options on every node.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct TaskQueue {
@@ -23,9 +28,9 @@ pub struct TaskQueue {
     /// Maximum number of attempts that start per second in the whole cluster, divided among the nodes by the shards
     /// that each owns. When a shard changes its owner, one attempt more may start.
     pub cluster_rate_per_second: Option<f64>,
-    /// Attempts and backoff for tasks without a retry policy of their own.
+    /// Attempts and backoff for jobs without a retry policy of their own.
     pub retry: Retry,
-    /// Time limit for tasks without a deadline of their own, counted from the request.
+    /// Time limit for jobs without a deadline of their own, counted from the request.
     pub deadline: Option<Duration>,
 }
 

@@ -40,7 +40,7 @@ pub(super) fn decode_append(body: &Bytes) -> io::Result<AppendEntriesRequest<Typ
 /// Refuses appends that would damage this replica. Some versions of openraft send them from a replaced leader.
 ///
 /// - With a commit position from a later term, a follower of the old term would apply entries that were never committed.
-/// - With a gap, which a purge leaves under the leader's reader, the follower's log would lack entries.
+/// - With a gap, which a truncation leaves under the leader's reader, the follower's log would lack entries.
 pub(super) fn check_append(request: &AppendEntriesRequest<Types>) -> io::Result<()> {
     if request.leader_commit.as_ref().is_some_and(|commit| position(commit).term > request.vote.leader_id.term) {
         return Err(io::Error::other("the sender of this append no longer leads"));

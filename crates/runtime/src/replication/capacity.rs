@@ -9,6 +9,9 @@
 //! are a majority. Otherwise the leader refuses commands and sends the few remaining entries to all followers, so
 //! that they are committed and reads continue. The catalog's group always accepts commands: there are few of them,
 //! and adding a node is one way to get more space.
+//!
+//! The leader decides this. If followers refused appends themselves, a new leader could not commit its first entry, and
+//! so could not even serve reads.
 
 use super::types::Types;
 use openraft::{RaftMetrics, alias::WatchReceiverOf, async_runtime::watch::WatchReceiver};

@@ -2,6 +2,13 @@
 //!
 //! The target is the first commit position that a leader tells the replica. It never moves, so a follower reaches it
 //! under any load. It covers everything that was committed before the replica was opened.
+//!
+//! openraft's `wait_for_recovery` needs an append, and a follower of a resting group may get none.
+//!
+//! The log store does not implement `save_committed`. That would add a journal record to each commit, which could still
+//! be lost without an fsync. So after a crash, a replica returns to its last checkpoint until it hears from a leader,
+//! and its local reads can be older than before. The node is not ready meanwhile, so a load balancer sends it no
+//! clients. It does not refuse those reads, because no others work without a quorum.
 
 use super::types::{Types, position};
 use openraft::raft::AppendEntriesRequest;

@@ -18,7 +18,7 @@ impl Group {
 
     /// True if the last checkpoint covers the applied part of the log up to `upto`, and has the applied term.
     ///
-    /// A leader postpones a purge while it sends those entries. If it steps down meanwhile, openraft resumes the purge
+    /// A leader postpones a truncation while it sends those entries. If it steps down meanwhile, openraft resumes it
     /// only after a newer checkpoint. The next leader's first entry makes one possible, also in an idle group.
     pub fn is_checkpointed(&self, upto: u64) -> bool {
         let metrics = self.raft.metrics();

@@ -106,8 +106,8 @@ pub enum ReadError {
 }
 
 impl Group {
-    /// Opens the replica from storage. Openraft's tasks end some time after [`Group::shutdown`]; `alive` is held as
-    /// long as one of them uses the storage or the machine.
+    /// Opens the replica from storage. Openraft's Tokio tasks end some time after [`Group::shutdown`]; `alive` is held
+    /// as long as one of them uses the storage or the machine.
     pub async fn open(
         id: GroupId,
         me: NodeId,

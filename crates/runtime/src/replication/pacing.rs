@@ -16,6 +16,8 @@
 //! Only small requests for the quorum are [pipelined](super::pipeline). Under full load, the quorum gets one full request
 //! per round trip, so a spare follower that is behind would never gain on it. That follower gets several requests merged
 //! into a large one.
+//!
+//! Flushes save messages and fsyncs. The price is that a local read on a spare follower can be one flush older.
 
 use super::{
     log_store::weight,

@@ -3,9 +3,9 @@
 //! Only small appends for a follower in the quorum overlap. A large append fills the link by itself, and no commit waits
 //! for a spare follower.
 //!
-//! A link starts a task for each request, so an append can overtake the one before it. The follower then lets it wait
-//! ([`wait_for_turn`]). That only saves time: if the follower reports a conflict nevertheless, the stream ends, and
-//! openraft begins a new one after the last acknowledged entry.
+//! A link starts a Tokio task for each request, so an append can overtake the one before it. The follower then lets it
+//! wait ([`wait_for_turn`]). That only saves time: if the follower reports a conflict nevertheless, the stream ends,
+//! and openraft begins a new one after the last acknowledged entry.
 
 use super::{
     pacing::{HELD_BYTES_MAX, Request, size},

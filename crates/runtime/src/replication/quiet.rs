@@ -31,7 +31,7 @@ impl Quiet {
         Self(dispatcher::get_default(|current| current.is::<Filter>().then(|| current.clone())))
     }
 
-    /// Also applies to the tasks that openraft spawns in `future`.
+    /// Also applies to the Tokio tasks that openraft spawns in `future`.
     pub fn run<F: Future>(&self, future: F) -> impl Future<Output = F::Output> + use<F> {
         let (filter, mut future) = (self.0.clone(), Box::pin(future));
         std::future::poll_fn(move |context| {

@@ -37,7 +37,7 @@ type Answer = oneshot::Sender<Result<(), ReadError>>;
 /// The statement of a replica that it had voted in no later term when it forwarded a read.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct Confirmation {
-    /// During a move to more shards, two nodes can place an entity in different groups.
+    /// During a resharding, two nodes can place an entity in different groups.
     group: GroupId,
     replica: NodeId,
     voted_term: u64,

@@ -156,7 +156,7 @@ impl Group {
 }
 
 /// Frees the part of the journal that the log of a closed replica keeps in use. Entries that the machine has made
-/// durable are purged. The few entries after them are written again at the journal's end. No information is lost: if
+/// durable are dropped. The few entries after them are written again at the journal's end. No information is lost: if
 /// the group returns to this node, the replica still knows which entries it acknowledged, and its voters.
 ///
 /// # Errors

@@ -9,6 +9,10 @@
 //!
 //! These leases only prevent needless elections. No read and no commit relies on them. Reads rely on openraft's lease
 //! with [`Options::leader_leases`], so no group rests with that option.
+//!
+//! To renew openraft's lease, the leader answers openraft's heartbeat itself, for the followers that have confirmed a
+//! shared one within `election_max`. openraft's contract forbids that, but a real heartbeat would add a round trip to
+//! each write after a pause. The answer repeats a position that the follower has acknowledged, so it commits nothing.
 
 use super::{
     Options, Position,

@@ -6,6 +6,9 @@
 //!
 //! A leader that has a lease stays, even if nothing is committed. Its followers' disks are then slow, or it is filling
 //! a replica, and another leader would do no better.
+//!
+//! openraft's own remedy, `quorum_loss_probe_interval`, silences a leader as soon as its lease expires. That would also
+//! silence a resting group, and a leader whose followers are merely busy.
 
 use super::{
     group::RaftOf,

@@ -166,7 +166,7 @@ pub enum Unavailable {
 /// Proof of an acknowledged write. Written `3-2-1047-9c0b7e11`, see [`InvalidReceipt`](crate::cluster::InvalidReceipt).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Receipt {
-    /// The shard whose log contains the write. Each move to more shards adds 1,024 to these numbers.
+    /// The shard whose log contains the write. Each resharding adds 1,024 to these numbers.
     pub shard: ShardId,
     /// The Raft term of the committed entry.
     pub term: u64,

@@ -7,15 +7,15 @@
 //! - hold back commands that add effects while `shard.outbox_per_cause` of their chain wait ([`crate::owner::entities`]),
 //! - deliver the effects of different chains in turn ([`crate::owner::outbox`]).
 //!
-//! A wait for a time or for a task ends a chain: an effect that repeats every minute may do so forever.
+//! A wait for a time or for a job ends a chain: an effect that repeats every minute may do so forever.
 
 use quorate_entity::GroupId;
 use serde::{Deserialize, Serialize};
 
-/// Timers and tasks that start within this time continue the chain of their cause.
+/// Timers and jobs that start within this time continue the chain of their cause.
 const PAUSE_MIN_MS: u64 = 100;
 
-/// The position of a command or effect in a chain that began with a client's command or with a timer or task.
+/// The position of a command or effect in a chain that began with a client's command or with a timer or job.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CausalChain {
     /// Identifies the chain: the same for all its effects, and used by no other chain at that time. 0 for the first
@@ -55,7 +55,7 @@ impl CausalChain {
         Ok(())
     }
 
-    /// The chain for the consequences of a task's end.
+    /// The chain for the consequences of a job's end.
     #[must_use]
     pub fn after_task(self) -> Self {
         Self { length: 0, ..self }

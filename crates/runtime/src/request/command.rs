@@ -49,7 +49,7 @@ pub enum Cause {
         at_ms: u64,
         number: u64,
     },
-    /// The end of a task in this shard's outbox. `dead` is the error if the task was given up.
+    /// The end of a job in this shard's outbox. `dead` is the error if the job was given up.
     Task {
         number: u64,
         dead: Option<String>,

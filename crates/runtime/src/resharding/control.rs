@@ -1,4 +1,4 @@
-//! Begins, shows and cancels a move to more shards. The catalog's owner carries it out: see `coordinator`.
+//! Begins, shows and cancels a resharding. The catalog's owner carries it out: see `coordinator`.
 
 use super::{
     coordinator::look,
@@ -24,19 +24,19 @@ const DISK_FACTOR: f64 = 1.5;
 const JOURNAL_FACTOR: u64 = 3;
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The number of shards, and the move to more of them.
+/// The number of shards, and the resharding in progress.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Growth {
     /// Number of shards that serve.
     pub shards: u16,
-    /// The move that is under way.
+    /// The resharding that is under way.
     pub moving: Option<MoveStatus>,
-    /// The reason why the last move was cancelled, until the next one begins.
+    /// The reason why the last resharding was cancelled, until the next one begins.
     pub cancelled: Option<String>,
 }
 
-/// A move that has neither switched nor been cancelled.
+/// A resharding that has neither switched nor been cancelled.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MoveStatus {
@@ -58,7 +58,7 @@ pub struct MoveStatus {
     pub problems: Vec<String>,
 }
 
-/// The steps of a move, in their order.
+/// The steps of a resharding, in their order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MoveStep {
@@ -72,7 +72,7 @@ pub enum MoveStep {
     Switching,
 }
 
-/// The things that a move would need.
+/// The things that a resharding would need.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GrowthPlan {
@@ -84,7 +84,7 @@ pub struct GrowthPlan {
     pub members: Vec<MemberNeeds>,
 }
 
-/// The things that one member needs for a move, and those that it has.
+/// The things that one member needs for a resharding, and those that it has.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MemberNeeds {
@@ -104,7 +104,7 @@ pub struct MemberNeeds {
     pub memory_max_bytes: Option<u64>,
 }
 
-/// The reason why a move was not begun or not cancelled.
+/// The reason why a resharding was not begun or not cancelled.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum GrowError {
@@ -116,13 +116,13 @@ pub enum GrowError {
         /// The wanted number.
         wanted: u16,
     },
-    /// Another move is under way.
+    /// Another resharding is under way.
     #[error("the cluster is moving to {shards} shards; wait for that, or end it with `{program} grow --cancel`", program = program::name())]
     OtherMove {
-        /// The number of shards to which that move leads.
+        /// The number of shards to which that resharding leads.
         shards: u16,
     },
-    /// These members are not known to run a build that supports moves.
+    /// These members are not known to run a build that supports resharding.
     #[error("a move needs this version on every member: upgrade, start or remove {}; nothing happened", .0.join(", "))]
     OldMembers(Vec<String>),
     /// Some members have too little disk space or memory.
@@ -142,7 +142,7 @@ pub enum GrowError {
     Unavailable(#[from] Unavailable),
 }
 
-/// An operator's control of moves to more shards.
+/// An operator's control of resharding.
 pub struct Resharding(pub InCluster);
 
 impl Resharding {
@@ -238,7 +238,7 @@ impl MemberNeeds {
     }
 }
 
-/// The layout of a move to `shards` shards; `None` if no further move is needed for that.
+/// The layout of a resharding to `shards` shards; `None` if no further resharding is needed for that.
 fn next_layout(view: &View, shards: u16) -> Result<Option<Layout>, GrowError> {
     match view.later.layouts.next.map(|next| next.to.shards) {
         Some(wanted) if wanted == shards => Ok(None),

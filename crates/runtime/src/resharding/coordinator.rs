@@ -1,4 +1,4 @@
-//! Leads a move to more shards. The catalog's owner does this, and the next one continues from the catalog's state.
+//! Leads a resharding. The catalog's owner does this, and the next one continues from the catalog's state.
 //!
 //! ```text
 //! all shards are ready ─▶ Seal ─▶ each parent finishes in time? ─ yes ─▶ Switch
@@ -34,7 +34,7 @@ pub async fn look(router: &Router, layout: Layout) -> Vec<Result<Progress, Unava
     join_all(layout.groups().map(|group| router.ask_group(group, ReadProgress, LOOK_TIMEOUT))).await
 }
 
-/// Gives the router each step of a move at once. The usual checks of the catalog would add a second to the pause.
+/// Gives the router each step of a resharding at once. The usual checks of the catalog would add a second to the pause.
 pub async fn follow(member: InCluster) {
     let mut layouts = member.router.layouts();
     while layouts.wait_for(|layouts| layouts.next.is_some()).await.is_ok() {
@@ -47,7 +47,7 @@ pub async fn follow(member: InCluster) {
 
 /// Runs until the node stops.
 pub async fn coordinate(member: InCluster) {
-    // Alerts need the metrics before the first move.
+    // Alerts need the metrics before the first resharding.
     metrics::counter!(names::MOVE_ATTEMPTS_ABORTED).increment(0);
     set_gauges([0; 4]);
     let (mut layouts, mut gauges) = (member.router.layouts(), None);
@@ -74,7 +74,7 @@ pub async fn coordinate(member: InCluster) {
 }
 
 /// WRONG-REPLICA-NEVER-SERVES: a barred replica may have been the owner, and have sent wrong rows to the children.
-/// Returns `false` while the move goes on.
+/// Returns `false` while the resharding goes on.
 pub async fn cancel_for_barred(member: &InCluster, host: &ShardHost) -> bool {
     let copying = || member.router.layouts().borrow().next.filter(|next| next.from.has(host.group().id()));
     if let Some(next) = copying() {
@@ -117,7 +117,7 @@ async fn attempt(member: &InCluster, next: Move) {
 /// Asks the catalog for a step, and reads the result.
 async fn take_step(member: &InCluster, next: Move, step: MoveStep) {
     if let Err(error) = member.ask_catalog(&Command::StepMove { layout: next.to.number, step }).await {
-        tracing::warn!(error, "the catalog cannot be asked for a step of the move");
+        tracing::warn!(error, "the catalog cannot be asked for a step of the resharding");
     }
     match member.read_catalog(Consistency::Linearizable).await {
         Some(view) => member.router.set_routes(Routes::from(&view)),
@@ -129,7 +129,7 @@ async fn take_step(member: &InCluster, next: Move, step: MoveStep) {
     }
 }
 
-/// The metrics of a move. They are 0 once this is dropped.
+/// The metrics of a resharding. They are 0 once this is dropped.
 struct Gauges {
     to: Layout,
     /// The most rows of the scan, and the least backlog after it.

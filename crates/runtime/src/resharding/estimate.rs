@@ -17,7 +17,7 @@ pub(super) async fn count_rows(session: &Session) -> Option<i64> {
     loop {
         match try_to_count(session).await {
             Ok(counted) => return counted,
-            Err(error) => tracing::warn!(shard = %session.shard, %error, "the rows of a move will be counted later"),
+            Err(error) => tracing::warn!(shard = %session.shard, %error, "the rows to copy will be counted later"),
         }
         sleep(RETRY_PAUSE).await;
     }

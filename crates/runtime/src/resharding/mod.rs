@@ -1,4 +1,4 @@
-//! Moves to more shards: the catalog's owner leads one, and the owners of the old shards send their rows.
+//! Resharding: the catalog's owner leads it, and the owners of the old shards send their rows.
 
 mod control;
 pub mod coordinator;

@@ -6,6 +6,8 @@
 //! A round has two parts. Its *duty* is about twice the rows that clients have written since the last one, so the copy
 //! ends under any load. The admission of requests then makes room for it. The rest is *optional*, and shrinks to almost
 //! nothing during an overload. The sender does not rest while a round cannot hold its duty.
+//!
+//! A fixed rate would be too slow for an idle cluster, and too fast for a busy one.
 
 use std::time::Duration;
 

@@ -35,7 +35,7 @@ pub struct Resources {
 /// Measures the room on this node. It may block. `None` if the disk cannot be read.
 type Measure = Box<dyn Fn() -> Option<Resources> + Send + Sync>;
 
-/// A node's knowledge of the room for a move.
+/// A node's knowledge of the room for a resharding.
 pub struct Room {
     measure: Measure,
     short_of_space: Mutex<Option<String>>,
@@ -46,7 +46,7 @@ impl Room {
         Self { measure: measure(config, storage), short_of_space: Mutex::default() }
     }
 
-    /// During a move: the name of a member whose disk has no room for more of the copy.
+    /// During a resharding: the name of a member whose disk has no room for more of the copy.
     pub(super) fn short_of_space(router: &Router) -> Option<String> {
         router.parts().get::<Self>()?.short_of_space.lock().clone()
     }
@@ -75,7 +75,7 @@ pub fn spare_bytes(config: &Config) -> u64 {
     config.storage.segment_bytes.as_u64().saturating_mul(SPARE_SEGMENTS)
 }
 
-/// During a move, tells this node's owners of a member that gets new shards and is short of space.
+/// During a resharding, tells this node's owners of a member that gets new shards and is short of space.
 pub async fn watch_space(member: InCluster) {
     let spare_bytes = spare_bytes(&member.config);
     let router = &member.router;

@@ -5,6 +5,10 @@
 //! ```
 //!
 //! A round may be dropped at any point. The next one then begins at the stored position.
+//!
+//! A parent is ready for an attempt when one round had room for all its changes, and was small or quick. The duration
+//! of a small round does not count, because the seal takes the clients' load away. A comparison after the end of the
+//! scan must also have shown that a majority has the owner's rows. One before the copy would miss damage during it.
 
 use super::{
     estimate::count_rows,
@@ -156,7 +160,7 @@ async fn send_all(session: &Session, router: &Router, sending: &Sending, Outflow
             }
             Err(problem) => {
                 if sending.problem.lock().replace(problem.clone()).as_ref() != Some(&problem) {
-                    tracing::warn!(shard = %session.shard, problem, "the move to more shards waits");
+                    tracing::warn!(shard = %session.shard, problem, "the resharding waits");
                 }
                 sender.reader = Reader::from(position);
                 sender.pace.back_off();

@@ -1,7 +1,7 @@
-//! The part of a shard's owner in a move to more shards.
+//! The part of a shard's owner in a resharding.
 //!
 //! ```text
-//! parent: the catalog has a move ─▶ Track ─▶ sends rows ─▶ Seal ─▶ a sealed session sends the rest
+//! parent: the catalog has a resharding ─▶ Track ─▶ sends rows ─▶ Seal ─▶ a sealed session sends the rest
 //! child:  takes chunks ─▶ the catalog has switched ─▶ Open ─▶ a session that serves
 //! ```
 //!
@@ -41,7 +41,7 @@ pub struct ReadProgress;
 impl Request for ReadProgress {
     type Response = Progress;
     const TAGS: Tags = Tags::new(&[15, 0], &[18, 0]);
-    // The time limits of a move bound its pause.
+    // The time limits of a resharding bound its pause.
     const WAITS_FOR_SWITCH: bool = false;
 
     async fn answer(&self, at: &Receiver<'_>) -> Result<Self::Response, Refusal> {
@@ -107,7 +107,7 @@ pub struct Progress {
     pub problem: Option<String>,
 }
 
-/// Starts a session's part in moves.
+/// Starts a session's part in resharding.
 pub fn start(owner: &Owner, router: &Router) {
     let session = owner.session.clone();
     // The session ends when the shard is sealed, unsealed or opened.
@@ -211,7 +211,7 @@ fn progress(session: &Session, sending: &Sending) -> Progress {
     });
     // Read first: the comparison that ends the wait may find a difference.
     let is_copied = sending.has_caught_up() && !lacks_comparison(session);
-    // A wrong replica may have been the owner before. It cancels the move.
+    // A wrong replica may have been the owner before. It cancels the resharding.
     let problem = if !session.machine.may_send() || session.machine.standing(Standing::knows_of_wrong_rows) {
         Some("its replicas differ".to_owned())
     } else if session.group.capacity() != Capacity::Enough {

@@ -8,6 +8,10 @@
 //! | needs a later build that may own the shard | moves the shard there, and sends the command again |
 //! | is stored, and has only blank values of a build that no member runs any more | warns, and sends the owner's reading |
 //! | needs a build with higher versions, or that no replica runs | reports `TooOld` |
+//!
+//! The sender decides, because only it knows whether the missing fields have their defaults. A timer or a tell does not
+//! name the build that has stored it. So after a rollback, a build cannot tell a field that it has removed from one
+//! that its successor has added. It holds back such a command unless the field is blank. The next deploy ends that.
 
 use super::{
     router::Router,

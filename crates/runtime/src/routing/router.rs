@@ -23,9 +23,9 @@ const BACKOFF_MIN: Duration = Duration::from_millis(2);
 const BACKOFF_MAX: Duration = Duration::from_millis(50);
 /// Number of attempts for which a node trusts a replica that the catalog has moved elsewhere.
 const REMOVED_REPLICA_ATTEMPTS: u32 = 3;
-/// Requests are retried until this long after the catalog has decided a step of a move. That covers the pause of a
-/// switch, and the time in which the shards work off the requests that have waited. An attempt that is already waiting
-/// for its owner keeps its deadline.
+/// Requests are retried until this long after the catalog has decided a step of a resharding. That covers the pause of
+/// a switch, and the time in which the shards work off the requests that have waited. An attempt that is already
+/// waiting for its owner keeps its deadline.
 const SWITCH_GRACE: Duration = Duration::from_secs(8);
 
 /// The placement of every group.
@@ -153,7 +153,7 @@ impl Router {
         retired.for_each(|host| host.stop_serving());
         let mut present = self.0.routes.write();
         if routes.version >= present.version {
-            // A node's first routes are no step of a move.
+            // A node's first routes are no step of a resharding.
             if present.version > 0 && present.layouts != routes.layouts {
                 *self.0.grace_end.lock() = Some(deadline_after(SWITCH_GRACE));
             }

@@ -52,7 +52,7 @@ pub trait OwnerService: Send + Sync + 'static {
 
     /// Answers a request. The future is dropped when the session ends, or when the link with the caller's node is lost.
     ///
-    /// A planned hand-over and a move to more shards first wait up to 1.5 s for it, unless it is in [`OwnedShard::idle`].
+    /// A planned hand-over and a resharding first wait up to 1.5 s for it, unless it is in [`OwnedShard::idle`].
     fn answer(self: Arc<Self>, request: Self::Request) -> impl Future<Output = Self::Reply> + Send;
 }
 
@@ -66,7 +66,7 @@ impl OwnedShard {
         self.session().shard
     }
 
-    /// A name that no shard with other entities has, also after a move to more shards or a restore.
+    /// A name that no shard with other entities has, also after a resharding or a restore.
     #[doc(hidden)]
     pub fn unique_name(&self) -> String {
         format!("{}-{}", self.session().others.cluster(), self.session().group_id.0)
@@ -113,13 +113,14 @@ impl OwnedShard {
         self.session().clock.sleep_until(at_ms).await;
     }
 
-    /// Runs a task until the session ends. If it panics, all tasks of its service end, and the service is opened again.
+    /// Runs a Tokio task until the session ends. If it panics, all tasks of its service end, and the service is opened
+    /// again.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.1.spawn(self.session(), Box::pin(task));
     }
 
     /// Calls `finish` before a planned hand-over or stop, while the shard still takes commands. The owner waits up to 3 s
-    /// for it, or 0.5 s in a move to more shards. If the shard stays after all, it is called again the next time.
+    /// for it, or 0.5 s in a resharding. If the shard stays after all, it is called again the next time.
     pub fn before_hand_over<Fut>(&self, mut finish: impl FnMut() -> Fut + Send + 'static)
     where
         Fut: Future<Output = ()> + Send,

@@ -1,4 +1,4 @@
-//! Opens the services and tasks of apps for a session, and opens each of them again after a panic.
+//! Opens the services and Tokio tasks of apps for a session, and opens each of them again after a panic.
 //!
 //! ```text
 //! open ─▶ run ─▶ `open` or one of its tasks panics ─▶ its other tasks and its requests end ─▶ pause ─▶ open

@@ -5,6 +5,8 @@
 //! ```
 //!
 //! A frame has no checksum, because the record or the block around it has one.
+//!
+//! This uses the C library, because `lz4_flex` needs more instructions.
 
 use crate::journal::record::u16_at;
 use lz4::block::{compress_bound, compress_to_buffer, decompress_to_buffer};

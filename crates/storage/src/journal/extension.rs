@@ -1,4 +1,7 @@
 //! The limits of a journal that is kept beyond `journal_kept` and `journal_kept_for`, because a replica needs it.
+//!
+//! The limits are sizes and ages, because the sizes of entries differ by a factor of a thousand. If a node kept
+//! everything that a replica lacks, one dead node would fill the disks of the others.
 
 use crate::Options;
 

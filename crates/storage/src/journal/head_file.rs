@@ -14,6 +14,8 @@
 //!
 //! The file is created atomically with two valid notes of record 0, before any other file of the store. So a missing,
 //! empty or zeroed file never means a new store: data was lost.
+//!
+//! A sync of the note at each commit would double the number of syncs.
 
 use super::record::{Hash, u32_at, u64_at};
 use crate::{Error, access};

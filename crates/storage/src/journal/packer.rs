@@ -1,4 +1,8 @@
 //! Packs the writes of one group commit into as few journal records as the size limit allows.
+//!
+//! Each node compresses the entries for its own journal. If the owner did it for all replicas, the links would carry
+//! less. But the owner would have to know that every replica reads that form, and the limits of caches and requests
+//! would not bound the plain size.
 
 use super::{
     entry_runs::{At, Run},

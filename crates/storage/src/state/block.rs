@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Offsets count from the block's first byte. A deletion has [`DELETED`] as the value's length, and no value. The CRC
-//! also covers the number of the run and the block's offset in its file, so a block in the wrong place is detected.
+//! also covers the number of the file and the block's offset in it, so a block in the wrong place is detected.
 //!
 //! From format 3 on, a block can be stored in a compressed form. The reader calculates its offsets.
 //!
@@ -48,10 +48,10 @@ thread_local! {
     static DECOMPRESSOR: RefCell<Decompressor<'static>> = RefCell::default();
 }
 
-/// The compression of a run's data blocks.
+/// The compression of a sorted file's data blocks.
 pub(super) enum Codec {
     Plain,
-    /// For a run that is soon merged.
+    /// For a sorted file that is soon merged.
     Lz4,
     Zstd(Compressor<'static>),
 }
@@ -119,7 +119,7 @@ impl Builder {
         FIXED + 4 * self.offsets.len() + self.pairs.len()
     }
 
-    /// Returns the bytes of a block at `offset` in the file of run `run`, and clears the builder.
+    /// Returns the bytes of a block at `offset` in the sorted file `run`, and clears the builder.
     pub fn finish(&mut self, run: u64, offset: u64) -> &[u8] {
         let start = FIXED + 4 * self.offsets.len();
         let block = &mut self.block;
@@ -219,7 +219,7 @@ fn crc(run: u64, offset: u64, block: &[u8]) -> u32 {
 pub(super) struct Block(Bytes);
 
 impl Block {
-    /// Checks the bytes that are at `offset` in the file of run `run`; `None` if they are damaged.
+    /// Checks the bytes that are at `offset` in the sorted file `run`; `None` if they are damaged.
     /// A compressed block uses the memory of `spare`, if that is large enough.
     pub fn open(run: u64, offset: u64, bytes: Bytes, spare: Vec<u8>) -> Option<Self> {
         if bytes.len() < FIXED || u32_at(&bytes, 0) != crc(run, offset, &bytes) {

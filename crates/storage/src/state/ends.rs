@@ -1,11 +1,11 @@
-//! The last key of each kind in a run.
+//! The last key of each kind in a sorted file.
 //!
-//! New keys often rise, as times and most ids do. A lookup of such a key then needs no block of the older runs. This is
-//! only in memory, so a run from before the last start has none.
+//! New keys often rise, as times and most ids do. A lookup of such a key then needs no block of the older sorted files.
+//! This is only in memory, so a sorted file from before the last start has none.
 
 use super::sorted::word_at;
 
-/// Limits of the memory. A run with more kinds, or with a longer last key, has no ends.
+/// Limits of the memory. A sorted file with more kinds, or with a longer last key, has no ends.
 const KINDS_MAX: usize = 64;
 const KEY_BYTES_MAX: usize = 512;
 
@@ -16,7 +16,7 @@ pub(super) struct Ends {
 }
 
 impl Ends {
-    /// The ends of a run that has no key yet.
+    /// The ends of a sorted file that has no key yet.
     pub fn empty() -> Self {
         Self { last_keys: Some(Vec::new()) }
     }
@@ -33,7 +33,7 @@ impl Ends {
         }
     }
 
-    /// Returns `false` if the run does not have the key, and `true` if it may.
+    /// Returns `false` if the sorted file does not have the key, and `true` if it may.
     pub fn may_hold(&self, key: &[u8]) -> bool {
         let Some(last_keys) = &self.last_keys else { return true };
         last_keys.binary_search_by_key(&kind_of(key), |(kind, _)| *kind).is_ok_and(|at| *key <= *last_keys[at].1)

@@ -20,7 +20,7 @@ use crate::{
 use quorate_entity::GroupId;
 use std::sync::Arc;
 
-/// Disk space that a run of this many bytes may need, with its index and the change of its list in sled.
+/// Disk space that a sorted file of this many bytes may need, with its index and the change of its list in sled.
 pub(super) fn grown_by(bytes: u64) -> u64 {
     const LIST: u64 = 1 << 20;
     bytes.saturating_add(bytes / 4).saturating_add(LIST)

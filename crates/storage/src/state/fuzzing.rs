@@ -1,4 +1,4 @@
-//! Forged blocks of runs for the fuzz target `journal`: any content with a valid checksum, plain or compressed.
+//! Forged blocks of sorted files for the fuzz target `journal`: any content with a valid checksum, plain or compressed.
 
 use super::block::{Block, COMPRESSED, seal};
 use quorate_fuzzing::Input;

@@ -63,7 +63,7 @@ fn pair_at(block: &Block, noise: u64) -> usize {
     (1..block.len()).take_while(|at| block.ranges(*at).0.start <= byte).count()
 }
 
-/// The run with the newest pair of a key, and whether that pair is a deletion.
+/// The sorted file with the newest pair of a key, and whether that pair is a deletion.
 fn newest_pair(tiers: &[Arc<Tier>], key: &[u8]) -> Result<Option<(u64, bool)>, Error> {
     let hash = filter::hash(key);
     for piece in tiers.iter().rev().filter_map(|tier| tier.piece_for(key)) {

@@ -1,4 +1,4 @@
-//! The database of sled that holds the lists of runs.
+//! The database of sled that holds the lists of sorted files.
 //!
 //! A list names keys, and sled keeps old lists in its files. So a purge ends with a rewrite, during which writes wait:
 //!

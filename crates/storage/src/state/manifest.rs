@@ -1,4 +1,4 @@
-//! The runs of the state store: one list per partition, and a root over all lists.
+//! The sorted files of the state store: one list per partition, and a root over all lists.
 //!
 //! ```text
 //! "m" partition [2] → CRC32C u32 | 8 bytes 0xfe | piece*                       oldest tier first
@@ -14,9 +14,9 @@
 //!
 //! [`super::stored`] reads the lists of the formats before 6.
 //!
-//! A *partition* is the first two bytes of a key, so pairs of different groups never share a run. The *sum* detects a
-//! missing or outdated list: it is the wrapping sum of 8 bytes of BLAKE3 over each list with its partition. The *epoch*
-//! counts writes. No two runs of a store ever have the same id.
+//! A *partition* is the first two bytes of a key, so pairs of different groups never share a sorted file. The *sum*
+//! detects a missing or outdated list: it is the wrapping sum of 8 bytes of BLAKE3 over each list with its partition.
+//! The *epoch* counts writes. No two sorted files of a store ever have the same id.
 
 use super::stored::decode_runs;
 use crate::journal::record::{u16_at, u32_at, u64_at};
@@ -24,7 +24,7 @@ use crate::journal::record::{u16_at, u32_at, u64_at};
 pub(super) const LIST: u8 = b'm';
 pub(super) const ROOT: &[u8] = b"s";
 pub(super) const ENTRY_BYTES: usize = 8 + Place::BYTES;
-/// No run has this id.
+/// No sorted file has this id.
 const WITH_PIECES: [u8; 8] = [0xfe; 8];
 /// The flags of a piece.
 const BEGINS_TIER: u8 = 1;
@@ -39,7 +39,7 @@ pub(super) fn partition(key: &[u8]) -> Partition {
     [key.first().copied().unwrap_or(0), key.get(1).copied().unwrap_or(0)]
 }
 
-/// The data needed to read a run.
+/// The data needed to read a sorted file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Entry {
     pub id: u64,
@@ -50,13 +50,13 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    /// Size of the run's file.
+    /// Size of the sorted file.
     pub fn bytes(&self) -> u64 {
         self.root.end()
     }
 }
 
-/// The part of a run that counts.
+/// The part of a sorted file that counts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Extent {
     /// No key is below this one. It is the first key, unless it is empty.
@@ -177,7 +177,7 @@ fn take_key(bytes: &mut &[u8]) -> Option<Vec<u8>> {
 pub(super) struct Root {
     /// Number of the last write.
     pub epoch: u64,
-    /// Greater than the id of every run that a list has ever named.
+    /// Greater than the id of every sorted file that a list has ever named.
     pub next_run: u64,
     sum: u64,
 }

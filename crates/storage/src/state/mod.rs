@@ -1,28 +1,29 @@
-//! The state engine `runs`: sorted runs of pairs, one file each, merged in the background. sled holds the lists of runs.
+//! The state engine `runs`: sorted files of pairs, which are merged in the background. sled holds the lists of the
+//! files. The type of a sorted file is `Run`.
 //!
 //! The list of a partition has *tiers*, newest last. A tier is a row of *pieces* whose keys do not overlap, and a piece is
-//! a run or a part of one.
+//! a sorted file or a part of one.
 //!
 //! ```text
 //! apply(changes) ─▶ a new tier per partition: its file, then the lists and the root in one batch of sled's
 //! get ─▶ newest tier ─▶ … ─▶ oldest tier       (filters save reading most of them)
 //! compactor: several tiers ─▶ one tier         (a log-structured merge tree: O'Neil et al., 1996)
 //!            piece by piece                    (each step frees the input files that it has passed)
-//! scrub: reads all runs, slowly                (finds damage before the data is needed)
-//! pin: keeps a partition's list                (its runs stay readable after they are replaced)
+//! scrub: reads all files, slowly               (finds damage before the data is needed)
+//! pin: keeps a partition's list                (its files stay readable after they are replaced)
 //! ```
 //!
 //! A checkpoint changes thousands of small pairs. As separate pairs in sled, each would cost 5 to 10 µs, and a batch of
 //! them would block every reader of the process while it is applied.
 //!
-//! Only large merges compress with zstd. Other runs are soon merged again, so they use LZ4, which is quicker.
+//! Only large merges compress with zstd. Other sorted files are soon merged again, so they use LZ4, which is quicker.
 //!
 //! Invariants:
-//! - A run is never changed.
-//! - A list names only runs whose files are complete and durable.
-//! - A file is deleted only when the list that no longer names it is durable and no reader holds its run. A reader
-//!   holds its list with all runs, so a missing file means damage.
-//! - Opening reads the lists, and no run. Every block is checked when it is read.
+//! - A sorted file is never changed.
+//! - A list names only files that are complete and durable.
+//! - A file is deleted only when the list that no longer names it is durable and no reader holds it. A reader
+//!   holds its list with all files, so a missing file means damage.
+//! - Opening reads the lists, and no sorted file. Every block is checked when it is read.
 
 mod block;
 mod compactor;
@@ -87,10 +88,10 @@ use writer::Writer;
 
 /// The smallest piece is this part of a segment of the journal. Both bound the room that a small disk must spare.
 const PIECES_PER_SEGMENT: u64 = 4;
-/// A smaller run is not worth compressing with LZ4.
+/// A smaller sorted file is not worth compressing with LZ4.
 const LZ4_BYTES_MIN: u64 = 64 << 10;
 
-/// Oldest tier first. A reader keeps the list that it started with, and with it the files of its runs.
+/// Oldest tier first. A reader keeps the list that it started with, and with it its files.
 type List = Arc<Vec<Arc<Tier>>>;
 
 type Pairs = Vec<(Vec<u8>, Bytes)>;
@@ -114,8 +115,8 @@ struct Inner {
 }
 
 impl StateStore {
-    /// Opens the store whose lists are in `db` and whose runs are in `dir`. Checks the lists, and that the file of
-    /// every run is there. A damaged block closes the store through `poison`.
+    /// Opens the store whose lists are in `db` and whose sorted files are in `dir`. Checks the lists, and that
+    /// every sorted file is there. A damaged block closes the store through `poison`.
     pub fn open(db: ListDb, dir: &Path, options: &Options, poison: Poison) -> Result<Self, Error> {
         let files = RunFiles::open(dir, options.cache_bytes_max.as_u64(), poison).map_err(|e| unusable(dir, &e))?;
         let stored = db.with_tree(read_lists)?;
@@ -227,7 +228,7 @@ impl StateStore {
         })
     }
 
-    /// Writes a run of sorted pairs, for the end of this list.
+    /// Writes a sorted file, for the end of this list.
     fn write(&self, pairs: &[Numbered<'_>], list: &[Arc<Tier>]) -> io::Result<Option<Arc<Piece>>> {
         let plain_bytes = size_of_pairs(pairs);
         // The large writes of a snapshot come in key order. They overlap nothing, so merges keep their files.
@@ -251,7 +252,7 @@ impl StateStore {
         Writer::new(&self.0.files, self.0.next_run.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Completes a new run. `None` if it has no pair.
+    /// Completes a new sorted file. `None` if it has no pair.
     fn finish(&self, writer: Writer<'_>) -> io::Result<Option<Arc<Piece>>> {
         let Some((entry, summary, extent)) = writer.finish()? else { return Ok(None) };
         Ok(Some(Arc::new(Piece { run: Run::new(entry, summary, self.0.files.clone()), extent })))
@@ -269,7 +270,7 @@ impl StateStore {
         self.0.lists.read().iter().map(|(partition, list)| (*partition, list.clone())).collect()
     }
 
-    /// All runs that the lists name.
+    /// All sorted files that the lists name.
     fn runs(&self) -> Vec<Arc<Run>> {
         self.0.lists.read().values().flat_map(|list| list.iter()).flat_map(|tier| tier.runs()).cloned().collect()
     }
@@ -305,7 +306,7 @@ impl StateStore {
     }
 }
 
-/// The compression for a new run of about this size. A lasting run will not be merged again soon.
+/// The compression for a new sorted file of about this size. A lasting sorted file will not be merged again soon.
 fn codec(plain_bytes: u64, is_lasting: bool) -> io::Result<Codec> {
     if is_lasting {
         Codec::zstd()

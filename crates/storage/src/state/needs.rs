@@ -23,7 +23,7 @@ const CUT_PIECES_MAX: usize = 256;
 pub(super) struct Needs<'a> {
     pub tiers: &'a [Arc<Tier>],
     pub garbage: &'a Garbage,
-    /// The ids of the runs that pins keep.
+    /// The ids of the sorted files that pins keep.
     pub pinned: &'a HashSet<u64>,
     /// The size of the files that a merge writes.
     pub piece_bytes: u64,

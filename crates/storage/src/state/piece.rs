@@ -1,4 +1,4 @@
-//! A piece: the pairs of a run within a range of keys.
+//! A piece: the pairs of a sorted file within a range of keys.
 //!
 //! A cut narrows that range, and changes no file. So a merge can end at any key, and a range of keys can be deleted
 //! without room on the disk.

@@ -1,4 +1,7 @@
 //! A reader of the state store that outlives merges. It gives way when the disk gets short.
+//!
+//! A merge would free none of the pinned files, so it waits for the reader. If the disk gets short meanwhile, the
+//! reader fails, because that is better than refusing clients.
 
 use super::{List, Pairs, collect, find, manifest::Partition};
 use crate::{Error, StateRead};
@@ -6,7 +9,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use std::sync::{Arc, Weak};
 
-/// A group's partition at one point in time. It holds its runs, so their files are not deleted.
+/// A group's partition at one point in time. It holds its sorted files, so they are not deleted.
 #[derive(Debug)]
 pub(crate) struct Pin {
     pub(super) partition: Partition,

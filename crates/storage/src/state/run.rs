@@ -1,4 +1,4 @@
-//! A run: sorted pairs in a file that never changes. [`super::writer`] has its format.
+//! A sorted file: pairs in key order, in a file that never changes. [`super::writer`] has its format.
 
 use super::{
     block::{BLOCK_BYTES, Block, SMALL_BLOCK_BYTES, is_compressed, is_zstd},
@@ -18,27 +18,27 @@ use std::{
     },
 };
 
-/// A read of a whole run gets at least this many bytes at once. A compressed block often has only 1 KiB.
+/// A read of a whole sorted file gets at least this many bytes at once. A compressed block often has only 1 KiB.
 const WINDOW_BYTES: usize = BLOCK_BYTES;
 
-/// A run that is named by a list, or still read. It holds little of its data.
+/// A sorted file that is named by a list, or still read. It holds little of its data.
 #[derive(Debug)]
 pub(super) struct Run {
     pub entry: Entry,
     summary: Summary,
     files: Arc<RunFiles>,
-    /// Every lookup needs it. It has a pair for about 2 MB of the run.
+    /// Every lookup needs it. It has a pair for about 2 MB of the sorted file.
     root: OnceLock<Block>,
     is_merged: AtomicBool,
 }
 
 impl Run {
-    /// A run whose file is complete and durable.
+    /// A sorted file that is complete and durable.
     pub fn new(entry: Entry, summary: Summary, files: Arc<RunFiles>) -> Arc<Self> {
         Arc::new(Self { entry, summary, files, root: OnceLock::new(), is_merged: AtomicBool::new(false) })
     }
 
-    /// Opens a run that the manifest names. Reads it only if damage was found in it before.
+    /// Opens a sorted file that the manifest names. Reads it only if damage was found in it before.
     pub fn open(entry: Entry, files: Arc<RunFiles>) -> Result<Arc<Self>, Error> {
         files.check_length(&entry)?;
         let run = Self::new(entry, Summary::default(), files);
@@ -52,8 +52,8 @@ impl Run {
         Ok(run)
     }
 
-    /// Deletes the file after the last reader has finished. Call this when no list names the run any more, durable or
-    /// in memory.
+    /// Deletes the file after the last reader has finished. Call this when no list names the sorted file any more,
+    /// durable or in memory.
     pub fn delete_when_unread(&self) {
         self.is_merged.store(true, Ordering::Relaxed);
     }
@@ -68,7 +68,8 @@ impl Run {
         self.files.read(self.entry.id, child(&index))
     }
 
-    /// Looks up `key`, which has this hash. `None` if the run does not contain it, `Some(None)` if it is deleted.
+    /// Looks up `key`, which has this hash. `None` if the sorted file does not contain it, `Some(None)` if it is
+    /// deleted.
     pub fn find(&self, key: &[u8], hash: u64) -> Result<Option<Option<Bytes>>, Error> {
         if !self.summary.may_hold(key, hash) {
             return Ok(None);
@@ -98,7 +99,7 @@ impl Drop for Run {
         if *self.is_merged.get_mut()
             && let Err(error) = self.files.delete(self.entry.id)
         {
-            tracing::warn!(%error, "the file of run {} is left until the next start", self.entry.id);
+            tracing::warn!(%error, "sorted file {} is left until the next start", self.entry.id);
         }
     }
 }
@@ -108,11 +109,11 @@ impl Drop for Run {
 pub(super) enum Source {
     /// The cache, which also keeps the blocks read.
     Cache,
-    /// Always the file: for reads of whole runs, which would only fill the cache.
+    /// Always the file: for reads of whole sorted files, which would only fill the cache.
     File,
 }
 
-/// Reads a run's pairs in key order, and holds the run.
+/// Reads a sorted file's pairs in key order, and holds the sorted file.
 pub(super) struct Cursor {
     run: Arc<Run>,
     source: Source,
@@ -130,7 +131,7 @@ pub(super) struct Cursor {
     spare: Vec<u8>,
 }
 
-/// A data block that another run can take as it is.
+/// A data block that another sorted file can take as it is.
 pub(super) struct Compressed<'a> {
     pub block: &'a Block,
     pub stored: &'a [u8],

@@ -1,11 +1,11 @@
-//! The files of all runs, and a cache of their blocks.
+//! All sorted files, and a cache of their blocks.
 //!
 //! ```text
-//! runs/17.run       run 17; `writer` has its bytes
-//! runs/17.suspect   empty; a read has found damage in run 17
+//! runs/17.run       sorted file 17; `writer` has its bytes
+//! runs/17.suspect   empty; a read has found damage in it
 //! ```
 //!
-//! A file is open only while a block is read: there can be thousands of runs, and open files are limited.
+//! A file is open only while a block is read: there can be thousands of sorted files, and open files are limited.
 
 use super::{
     block::{Block, SMALL_BLOCK_BYTES},
@@ -27,7 +27,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Run and offset of a block.
+/// File and offset of a block.
 type Key = (u64, u64);
 
 #[derive(Debug)]
@@ -56,7 +56,7 @@ impl RunFiles {
         Ok(Self { dir: dir.to_owned(), cache: Cache::with_weighter(blocks, cache_bytes_max, ByBytes), poison })
     }
 
-    /// Creates the file of a new run.
+    /// Creates a new sorted file.
     pub fn create(&self, run: u64) -> io::Result<File> {
         create_new(&self.path(run))
     }
@@ -70,7 +70,7 @@ impl RunFiles {
         fs::remove_file(self.path(run))
     }
 
-    /// Deletes the files of all runs that are not in `named`.
+    /// Deletes all sorted files that are not in `named`.
     pub fn delete_unnamed(&self, named: &HashSet<u64>) -> io::Result<()> {
         for file in fs::read_dir(&self.dir)? {
             let path = file?.path();
@@ -82,7 +82,7 @@ impl RunFiles {
         Ok(())
     }
 
-    /// Checks that the file of a run exists and is complete, without reading it.
+    /// Checks that a sorted file exists and is complete, without reading it.
     pub fn check_length(&self, entry: &Entry) -> Result<(), Error> {
         let (path, expected) = (self.path(entry.id), entry.bytes());
         match fs::metadata(&path) {
@@ -93,7 +93,7 @@ impl RunFiles {
         }
     }
 
-    /// Returns `true` if a read has found damage in the run.
+    /// Returns `true` if a read has found damage in the sorted file.
     pub fn is_suspect(&self, run: u64) -> bool {
         self.suspect_path(run).exists()
     }
@@ -135,7 +135,7 @@ impl RunFiles {
             .ok_or_else(|| self.damaged(run, place, "the checksum does not match"))
     }
 
-    /// Closes the store because of a damaged block, and marks the run, so that the next open reads all of it.
+    /// Closes the store because of a damaged block, and marks the sorted file, so that the next open reads all of it.
     fn damaged(&self, run: u64, place: Place, detail: impl Display) -> Error {
         let error = broken(run, format!("the block at byte {}: {detail}", place.offset));
         tracing::error!(%error, "state is damaged; nothing is written any more");
@@ -177,7 +177,7 @@ fn create_new(path: &Path) -> io::Result<File> {
     File::options().write(true).create_new(true).mode(access::FILE_MODE).open(path)
 }
 
-/// The error for a damaged run. Its file is never deleted while a reader holds the run, so a missing file is damage.
+/// The error for a damaged sorted file. It is never deleted while a reader holds it, so a missing file is damage.
 fn broken(run: u64, detail: impl Into<String>) -> Error {
     Error::Corrupt { place: format!("run {run} of the state store"), detail: detail.into() }
 }

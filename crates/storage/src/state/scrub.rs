@@ -1,5 +1,5 @@
-//! Checks all runs again and again, a part at a time, because damage to data that nobody reads would stay unnoticed until
-//! the other replicas are lost, too.
+//! Checks all sorted files again and again, a part at a time, because damage to data that nobody reads would stay
+//! unnoticed until the other replicas are lost, too.
 
 use super::{
     StateStore,
@@ -11,13 +11,13 @@ use std::sync::atomic::Ordering;
 /// Bytes per step.
 const STEP_BYTES: usize = 1 << 20;
 
-/// The place of a scrub: it goes through the runs by id, and through each in key order.
+/// The place of a scrub: it goes through the sorted files by id, and through each in key order.
 #[derive(Debug, Default)]
 pub(super) struct Scrub {
     run: u64,
-    /// The next key of this run.
+    /// The next key of this sorted file.
     from: Vec<u8>,
-    /// The present round ends at this id. Newer runs are left for the next round, so that every round ends.
+    /// The present round ends at this id. Newer sorted files are left for the next round, so that every round ends.
     end: u64,
 }
 

@@ -1,4 +1,11 @@
 //! Writes the output of one step of a merge. No list changes here.
+//!
+//! Size-tiered merges write little, but would need room for a whole shard. So a merge writes bounded pieces and frees
+//! its inputs as it passes them, as in ScyllaDB's incremental compaction.
+//!
+//! A piece that overlaps nothing joins the output as it is. So a purge leaves unchanged data alone, and the sorted
+//! writes of a snapshot are final. Keys often rise, so a block of zstd is also copied as it is if no other file has a
+//! key in its range.
 
 use super::{
     StateStore, block::Block, codec, filter, find, gaps::DeletionsInRow, merge::Merge, piece::Piece, run::Source,

@@ -1,26 +1,27 @@
-//! Rules out most keys that a run does not have, without a look at its blocks.
+//! Rules out most keys that a sorted file does not have, without a look at its blocks.
 //!
-//! Under load, a partition has a dozen runs from recent checkpoints, and each new entity is looked up in all of them. So
-//! such a run has a Bloom filter in memory. All bits of a key are in one word, so a lookup reads one cache line.
+//! Under load, a partition has a dozen sorted files from recent checkpoints, and each new entity is looked up in all of
+//! them. So such a sorted file has a Bloom filter in memory. All bits of a key are in one word, so a lookup reads one
+//! cache line.
 
 use super::ends::Ends;
 
 /// With 16 bits for each key, about one absent key in 200 passes.
 const KEYS_PER_WORD: usize = 4;
 const PROBES: u32 = 5;
-/// A run with more keys has no filter in memory.
+/// A sorted file with more keys has no filter in memory.
 const FILTERED_KEYS_MAX: usize = 64 << 10;
 
-/// The default rules out nothing. It is that of a run from before the last start.
+/// The default rules out nothing. It is that of a sorted file from before the last start.
 #[derive(Debug, Default)]
 pub(super) struct Summary {
     ends: Ends,
-    /// Empty if the run has no filter in memory.
+    /// Empty if the sorted file has no filter in memory.
     filter: Box<[u64]>,
 }
 
 impl Summary {
-    /// The summary of a run that has no key yet. It gets a filter only if its number of keys is known.
+    /// The summary of a sorted file that has no key yet. It gets a filter only if its number of keys is known.
     pub fn empty(keys: Option<usize>) -> Self {
         let words = keys.filter(|keys| *keys <= FILTERED_KEYS_MAX).map_or(0, |keys| keys.div_ceil(KEYS_PER_WORD));
         Self { ends: Ends::empty(), filter: vec![0; words].into() }
@@ -35,7 +36,7 @@ impl Summary {
         }
     }
 
-    /// Returns `false` if the run does not have the key, and `true` if it may.
+    /// Returns `false` if the sorted file does not have the key, and `true` if it may.
     pub fn may_hold(&self, key: &[u8], hash: u64) -> bool {
         let (word, bits) = self.place(hash);
         self.filter.get(word).is_none_or(|word| word & bits == bits) && self.ends.may_hold(key)

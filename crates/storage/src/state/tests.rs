@@ -114,7 +114,7 @@ fn wait_for_merges(compactor: &Compactor, store: &StateStore) {
     });
 }
 
-/// Most blocks of such runs pass through a merge whole.
+/// Most blocks of such sorted files pass through a merge whole.
 #[test]
 fn rising_keys_with_a_few_changes_of_old_ones_read_back_through_merges() {
     let (dir, mut random, mut model) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(5), BTreeMap::new());
@@ -166,7 +166,7 @@ fn merging_leaves_few_runs_and_none_of_the_blocks_of_the_old_ones() {
     for n in 0..200 {
         store.apply(borrowed(&[change(n % 50), change(n)]).collect()).unwrap();
     }
-    // After every pair is deleted, a merge that includes the oldest run leaves nothing.
+    // After every pair is deleted, a merge that includes the oldest sorted file leaves nothing.
     store.apply(borrowed(&(0..200).map(|n| (change(n).0, None)).collect::<Vec<_>>()).collect()).unwrap();
     let (compactor, poison) = compactor(&store);
     compactor.wake();
@@ -196,7 +196,7 @@ fn after_a_failed_sync_no_run_goes_for_another_one() {
     assert!(before.is_subset(&stored(dir.path())), "all of them are there");
 }
 
-/// The runs that the lists name.
+/// The sorted files that the lists name.
 fn named(store: &StateStore) -> BTreeSet<u64> {
     store.partitions().into_iter().flat_map(|partition| ids(&store.list(partition))).collect()
 }
@@ -205,7 +205,7 @@ fn ids(list: &List) -> BTreeSet<u64> {
     list.iter().flat_map(|tier| tier.runs()).map(|run| run.entry.id).collect()
 }
 
-/// The runs that have a file.
+/// The sorted files on disk.
 fn stored(dir: &Path) -> BTreeSet<u64> {
     let files = fs::read_dir(dir.join("runs")).unwrap().map(|file| file.unwrap().path());
     files.map(|path| path.file_stem().unwrap().to_str().unwrap().parse().unwrap()).collect()
@@ -234,7 +234,7 @@ fn a_pin_outlives_the_merges_of_all_that_it_reads_and_its_files_go_after_it() {
     assert_eq!((ids(&pin.list().unwrap()).len(), then.len()), (20, 21));
     let (compactor, poison) = compactor(&store);
     merge_all_of(&compactor, &store, &pin);
-    // Runs written after the pin are merged again and again, and deleted without waiting for the pin.
+    // Sorted files written after the pin are merged again and again, and deleted without waiting for the pin.
     for n in 0..100 {
         store.apply(borrowed(&[numbered(n % 30, 2), (numbered((n + 15) % 30, 0).0, None)]).collect()).unwrap();
         compactor.wake();
@@ -282,7 +282,7 @@ fn files_that_no_list_names_are_deleted_at_open() {
     {
         let store = open(dir.path());
         store.apply(borrowed(&[(b"kept".to_vec(), Some(Bytes::from_static(b"1")))]).collect()).unwrap();
-        // A crash between the sync of a run and the list that names it, and one while a run is written.
+        // A crash between the sync of a sorted file and the list that names it, and one while a sorted file is written.
         let mut writer = store.writer().unwrap();
         writer.push(b"lost", Some(b"2")).unwrap();
         writer.finish().unwrap().unwrap();
@@ -298,7 +298,7 @@ fn files_that_no_list_names_are_deleted_at_open() {
     assert_eq!(store.get(b"lost").unwrap(), None);
 }
 
-/// A store with one plain run of `count` pairs, and the file of the run.
+/// A store with one plain sorted file of `count` pairs, and the path of that file.
 fn one_run(dir: &Path, count: usize) -> (StateStore, std::path::PathBuf) {
     let store = open(dir);
     let mut writer = store.writer().unwrap();
@@ -413,7 +413,7 @@ fn deletions_that_a_scan_passes_do_not_pile_up_with_the_age_of_the_store() {
         let key = |order| format!("0:{kind}{checkpoint:04}{order:02}").into_bytes();
         (0..ORDERS).map(|order| (key(order), bytes.map(|bytes| vec![7; bytes].into()))).collect()
     };
-    // The store is large already, so no merge reaches its oldest run.
+    // The store is large already, so no merge reaches its oldest sorted file.
     store.apply(borrowed(&rows('a', 0, Some(100_000))).collect()).unwrap();
     let mut most = [[0; 2]; 31];
     for now in CHECKPOINTS_PER_DAY..31 * CHECKPOINTS_PER_DAY {

@@ -12,7 +12,7 @@ use std::{sync::Arc, time::Instant};
 pub(super) struct Tier {
     /// Names the tier while the store is open. A cut keeps it.
     pub id: u64,
-    /// The pieces of one run are neighbours.
+    /// The pieces of one sorted file are neighbours.
     pub pieces: Vec<Arc<Piece>>,
     /// Size of its pieces.
     pub bytes: u64,

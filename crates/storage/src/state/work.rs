@@ -188,7 +188,7 @@ impl Work {
         Ok(())
     }
 
-    /// Checks that no other write has failed: runs may be deleted only when their replacements are durable.
+    /// Checks that no other write has failed: sorted files may be deleted only when their replacements are durable.
     fn check_others(&self) -> Result<(), Error> {
         self.poison.lock().clone().map_or(Ok(()), Err)
     }

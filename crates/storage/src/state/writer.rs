@@ -1,4 +1,4 @@
-//! Writes the file of a run.
+//! Writes a sorted file.
 //!
 //! ```text
 //! data block … data block │ index block │ data block … │ index block │ … │ root block
@@ -6,8 +6,8 @@
 //!
 //! All blocks have one format ([`super::block`]). An index block has a pair for each data block before it, and the root
 //! block has one for each index block: the first key of the block, and its place. Pairs for data blocks also have a
-//! filter of the block's keys. So a reader needs three blocks for any key, however large the run is, and a writer keeps
-//! only three blocks in memory. Only data blocks are compressed: the others consist mostly of filters.
+//! filter of the block's keys. So a reader needs three blocks for any key, however large the sorted file is, and a
+//! writer keeps only three blocks in memory. Only data blocks are compressed: the others consist mostly of filters.
 
 use super::{
     block::{BLOCK_BYTES, Builder, Codec, seal},
@@ -26,13 +26,13 @@ use std::{
 /// Data, index and root.
 pub(super) const LEVELS: usize = 3;
 const ROOT: usize = LEVELS - 1;
-/// A large run is synced in steps of this size. One large sync would delay those of the journal.
+/// A large sorted file is synced in steps of this size. One large sync would delay those of the journal.
 const SYNC_BYTES: u64 = 8 << 20;
-/// Maximum size of the buffers that a thread keeps for its next run.
+/// Maximum size of the buffers that a thread keeps for its next sorted file.
 const KEPT_BYTES_MAX: usize = 16 * BLOCK_BYTES;
 
 thread_local! {
-    /// The empty builders and hashes of the run that this thread has finished last.
+    /// The empty builders and hashes of the sorted file that this thread has finished last.
     static BUFFERS: Cell<([Builder; LEVELS], Vec<u64>)> = Cell::default();
 }
 
@@ -59,7 +59,7 @@ pub(super) struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    /// Creates run `id`.
+    /// Creates sorted file `id`.
     pub fn new(files: &'a RunFiles, id: u64) -> io::Result<Self> {
         // The buffer joins compressed blocks. Full plain ones bypass it.
         let file = BufWriter::with_capacity(BLOCK_BYTES / 2, files.create(id)?);
@@ -94,7 +94,7 @@ impl<'a> Writer<'a> {
         self
     }
 
-    /// Gives the run a filter in memory for this number of keys. Call it before the first pair.
+    /// Gives the sorted file a filter in memory for this number of keys. Call it before the first pair.
     pub fn filtering(mut self, keys: usize) -> Self {
         self.summary = Summary::empty(Some(keys));
         self
@@ -131,7 +131,7 @@ impl<'a> Writer<'a> {
         if self.hashes.is_empty() { Ok(()) } else { self.write_block(0) }
     }
 
-    /// Makes the content of the run durable, but not the name of its file. `None` if it has no pair.
+    /// Makes the content of the sorted file durable, but not its name. `None` if it has no pair.
     pub fn finish(mut self) -> io::Result<Option<(Entry, Summary, Extent)>> {
         let Some(from) = self.first_key.take() else { return Ok(None) };
         self.end_data_block()?;
@@ -206,7 +206,7 @@ impl<'a> Writer<'a> {
 }
 
 impl Drop for Writer<'_> {
-    /// Deletes the file of a run that was not completed. If that fails, the next open does it.
+    /// Deletes a sorted file that was not completed. If that fails, the next open does it.
     fn drop(&mut self) {
         if !self.is_complete {
             let _ = self.files.delete(self.id);

@@ -1,4 +1,4 @@
-//! Runs are compressed, and merged only in a directory whose format allows it.
+//! Sorted files are compressed, and merged only in a directory whose format allows it.
 
 use super::*;
 use std::{fs, path::PathBuf};
@@ -11,7 +11,7 @@ fn pairs(round: u8) -> impl Iterator<Item = (Vec<u8>, Bytes)> {
     (0..100).map(move |n| (vec![b'k', 0, round, n], Bytes::from(vec![n; 1000])))
 }
 
-/// Writes as many runs as one merge takes. Returns the file of the merged run.
+/// Writes as many sorted files as one merge takes. Returns the merged sorted file.
 fn write_and_merge(store: &DiskStorage, dir: &Path) -> PathBuf {
     for round in 0..WRITES {
         write(store, Write::State(pairs(round).map(|(key, value)| (key, Some(value))).collect())).unwrap();
@@ -74,7 +74,7 @@ fn large_checkpoints_are_compressed_and_merge_with_plain_ones() {
 fn directory_of_an_older_format_is_merged_only_after_its_format_is_raised() {
     let dir = tempfile::tempdir().unwrap();
     let runs = || fs::read_dir(dir.path().join("runs")).unwrap().count();
-    // The store is not started, so nothing merges these runs.
+    // The store is not started, so nothing merges these sorted files.
     let opened = recover::open(dir.path(), &Options::default(), Faults::none()).unwrap();
     let any_state::OpenedState::Runs { store, .. } = &opened.state else { panic!("the default engine has runs") };
     for round in 0..WRITES {

@@ -11,7 +11,7 @@ const PINS_MAX: usize = 3;
 /// After every key.
 const END: &[u8] = &[0xff; 16];
 
-/// Runs first, then sled.
+/// The engine `runs` first, then sled.
 type Both<T> = [T; 2];
 
 #[test]

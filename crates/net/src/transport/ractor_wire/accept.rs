@@ -28,7 +28,7 @@ const ACCEPT_RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Timeout for answering an introduction.
 const INTRODUCTION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Accepts connections until the task is aborted.
+/// Accepts connections until the Tokio task is aborted.
 pub(super) async fn run(wire: Arc<RactorWire>, listener: Arc<TcpListener>) {
     loop {
         match listener.accept().await {

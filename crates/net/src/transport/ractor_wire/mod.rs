@@ -110,7 +110,7 @@ pub(super) struct RactorWire {
     pending_handshakes: Arc<PendingHandshakes>,
     introductions: Arc<Semaphore>,
     timeouts: timeouts::Timeouts,
-    /// Tasks that run until the links are closed.
+    /// Tokio tasks that run until the links are closed.
     background: Mutex<Vec<AbortHandle>>,
     log: Limited,
     /// Number of connections that were refused or dropped before they finished the handshake.

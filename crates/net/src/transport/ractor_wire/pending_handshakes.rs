@@ -5,7 +5,7 @@ use parking_lot::Mutex;
 use std::{collections::VecDeque, sync::Arc};
 use tokio::task::AbortHandle;
 
-/// The tasks of all such connections, oldest first.
+/// The Tokio tasks of all such connections, oldest first.
 pub(super) struct PendingHandshakes {
     max: usize,
     waiting: Mutex<Waiting>,

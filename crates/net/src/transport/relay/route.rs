@@ -30,7 +30,7 @@ static PROBE: [u8; 16 * 1024] = [0; 16 * 1024];
 /// A link that has come back is used once it has lasted this many times `dead_after`.
 const TRIAL_PERIODS: u32 = 3;
 
-/// Runs until the links are dropped, or the task is aborted.
+/// Runs until the links are dropped, or the Tokio task is aborted.
 pub(in crate::transport) async fn run(links: Weak<Links>, me: NodeId, slot: Weak<Slot>) {
     let Some(strong) = links.upgrade() else { return };
     let (changes, tick, dead_after) = (strong.changes(), strong.options.heartbeat_interval, strong.options.dead_after);

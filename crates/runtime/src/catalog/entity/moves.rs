@@ -1,4 +1,4 @@
-//! The catalog's decisions about a move to more shards.
+//! The catalog's decisions about a resharding.
 
 use super::{Catalog, Event, Rejection, Reply, State};
 use crate::catalog::{Layout, Move, MoveStep, Placement};
@@ -18,7 +18,7 @@ pub(super) fn begin(state: &State, shards: u16, began_at_ms: u64) -> Decision<Ca
     Decision::accept(vec![Event::MoveBegan { next, placements }], Reply::Done)
 }
 
-/// `layout` is the number of the layout to which the move leads.
+/// `layout` is the number of the layout to which the resharding leads.
 pub(super) fn step(state: &State, layout: u16, step: MoveStep) -> Decision<Catalog> {
     if !state.later.layouts.next.is_some_and(|next| next.to.number == layout && next.accepts(&step)) {
         return Decision::accept(Vec::new(), Reply::Done);

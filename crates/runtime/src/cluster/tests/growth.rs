@@ -1,4 +1,4 @@
-//! Timeouts and readiness during a move.
+//! Timeouts and readiness during a resharding.
 
 use crate::{
     catalog::Layouts,
@@ -27,7 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// The ids of the brakes that are applied. Each test has its own id.
 static APPLIED: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
 
-/// Keeps a move from ending: a move waits while the `placement` of a stored entity panics.
+/// Keeps a resharding from ending: it waits while the `placement` of a stored entity panics.
 struct Brake(&'static str);
 
 impl Brake {

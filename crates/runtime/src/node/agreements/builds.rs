@@ -1,4 +1,7 @@
 //! Declares this node's build of the app to the catalog, and the forms that it has stored.
+//!
+//! A node reports a form within a second after it has stored it, and not before, so that no write depends on the
+//! catalog's quorum. For that second, `status` may still call the way back open.
 
 use crate::{
     catalog::Command,

@@ -38,7 +38,7 @@ const PEER_WAIT_MAX: Duration = Duration::from_secs(5);
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(150);
 /// The transfer of a snapshot has broken off if no chunk came for a part of `storage.purge_after`, within these bounds.
 const TRANSFER_SILENCE: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(120)];
-/// Interval of the checks if the clock was set back, and if a move has retired a layout. A node that is low on
+/// Interval of the checks if the clock was set back, and if a resharding has retired a layout. A node that is low on
 /// space checks more often.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Owners delete an answer within this time after its expiry.
@@ -116,8 +116,8 @@ impl Purger {
         slot.wait_until_ms(last_ms, self.clock.now_ms())
     }
 
-    /// Frees the space of the old or the unused copy of a move. Returns `false` if that takes a purge, which rewrites the
-    /// other copy, too, and so slows the clients down.
+    /// Frees the space of the old or the unused copy of a resharding. Returns `false` if that takes a purge, which
+    /// rewrites the other copy, too, and so slows the clients down.
     async fn free_retired_rows(&self) -> bool {
         if !self.has_retired_rows() {
             return true;
@@ -129,7 +129,7 @@ impl Purger {
         match deletion.await {
             Ok(way) => way == Deleted::Files,
             Err(error) => {
-                tracing::warn!(%error, "the shards that a move has retired cannot be deleted; a purge tries again");
+                tracing::warn!(%error, "the shards of a retired layout cannot be deleted; a purge tries again");
                 false
             }
         }
@@ -304,7 +304,8 @@ impl Purger {
         self.member.view.get().groups().collect()
     }
 
-    /// True if the disk has the old or the unused copy of a move. It is as large as all other data, so it goes at once.
+    /// True if the disk has the old or the unused copy of a resharding. It is as large as all other data, so it goes at
+    /// once.
     fn has_retired_rows(&self) -> bool {
         let view = self.member.view.get();
         let mut closed = view.later.layouts.retired_groups().filter(|group| self.member.router.host(*group).is_none());

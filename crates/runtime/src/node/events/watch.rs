@@ -12,7 +12,7 @@ use std::sync::Arc;
 pub(in crate::node) async fn follow_leader(feed: Arc<Feed>, member: InCluster, group: Arc<Group>) {
     let (shard, layout) = (group.id().shard(), group.id().layout().unwrap_or_default());
     let (mut leadership, mut layouts) = (group.leadership(), member.router.layouts());
-    // The shards of a move have the numbers of those that still serve.
+    // The shards of a resharding have the numbers of those that still serve.
     _ = layouts.wait_for(|layouts| layouts.serving == layout || layouts.is_retired(layout)).await;
     let is_open = || member.router.host(group.id()).is_some_and(|host| Arc::ptr_eq(host.group(), &group));
     // A replica that was closed on purpose has nothing more to report.

@@ -3,6 +3,9 @@
 //! Every node measures the time, so that a new leader of the catalog does not have to start again; only the leader
 //! decides. Gossip reports a member as down after seconds, which costs nothing. This module moves data, so it waits
 //! much longer.
+//!
+//! After a shorter outage, catching up from the log is cheaper than moving the replicas away and back. The node stays a
+//! member, because a removed one could return only with an empty directory.
 
 use crate::{
     catalog::{Command, View},

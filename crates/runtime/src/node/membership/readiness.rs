@@ -47,8 +47,8 @@ pub async fn become_ready(
 
 /// True if each replica of this node votes, has an owner, and has caught up with it.
 ///
-/// The node must vote in the new shards of a move, too, or the next lost disk could end their quorum. They need no
-/// owner, so that a stuck move does not keep a restarted node from serving.
+/// The node must vote in the new shards of a resharding, too, or the next lost disk could end their quorum. They need
+/// no owner, so that a stuck resharding does not keep a restarted node from serving.
 fn is_caught_up(member: &InCluster) -> bool {
     let routes = member.router.routes();
     let is_here = |group: &GroupId| routes.placements.get(group).is_some_and(|wanted| wanted.is_on(member.node));

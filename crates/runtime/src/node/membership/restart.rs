@@ -10,6 +10,11 @@
 //!
 //! Without links a replica neither sends nor receives anything: it can neither vote nor lead, unless it is the only
 //! one.
+//!
+//! A counter in the directory alone would fail, because an old copy that is restarted often enough reaches the current
+//! number. A new id at each start would copy all of the node's shards each time. Raft alone notices a shorter log only
+//! after the replica may have voted. A node that always waited for the catalog's leader could not start after the whole
+//! cluster was stopped.
 
 use super::{introductions, starts::ThisStart};
 use crate::{

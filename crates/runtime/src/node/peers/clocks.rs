@@ -9,6 +9,9 @@
 //! ```
 //!
 //! A cluster of one node has no clock to compare with. It accepts a jump of its system clock that lasts.
+//!
+//! Nodes compare their system clocks, because corrected times would let them confirm each other's error for ever. They
+//! ask over the links, because gossip has no round trip from which to measure the delay.
 
 use super::distance::Distance;
 use crate::{

@@ -6,6 +6,10 @@
 //! | accepts them, or does not answer | when their leases have expired |
 //!
 //! The pre-vote keeps both from disturbing a leader that a majority still hears.
+//!
+//! Voting as soon as a link closes would replace the leader at every connection reset. A shorter election timeout would
+//! replace it at every short pause of its machine. A dead machine refuses no connections, and neither does a proxy in
+//! front of a dead process, so the followers then wait for their leases.
 
 use crate::{
     owner::{ShardHost, Spawner},

@@ -2,6 +2,8 @@
 //!
 //! A replica lags if it needs more than [`LAG_TIME_MAX`] to apply what another replica of its shard has applied. The
 //! limit is a time, because a number of entries says nothing about their size or the load.
+//!
+//! The replicas are asked only on demand, so that an idle cluster stays silent.
 
 use crate::{comparison::requests::ReadStateHash, routing::InCluster};
 use futures::future::join_all;

@@ -211,7 +211,7 @@ pub async fn limit_entity_caches(member: InCluster) {
     }
 }
 
-/// The number of shards that share `node.memory_max`. During a move, a node may have replicas of both layouts.
+/// The number of shards that share `node.memory_max`. During a resharding, a node may have replicas of both layouts.
 fn shards_in_memory(serving: u16, layouts: &Layouts) -> u16 {
     serving + layouts.next.map_or(0, |next| next.to.shards)
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! outbox ─▶ tell ─▶ lane of its pair ─▶ turns ─▶ delivery ─▶ pipeline here, or batch to another shard
-//!        ─▶ task ────────────────────▶ turns ─▶ tasks
+//!        ─▶ job ─────────────────────▶ turns ─▶ jobs
 //!        ─▶ gathering ◀─ the outcomes of its asks, which travel as tells
 //! ```
 //!
@@ -35,8 +35,8 @@ const NOTE_AFTER: Duration = Duration::from_millis(200);
 /// Interval between searches for replies that must be sent again.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Reads the outbox, and returns the task that delivers it. Call it before the session takes commands, or their tells
-/// could overtake those of earlier sessions.
+/// Reads the outbox, and returns the Tokio task that delivers it. Call it before the session takes commands, or their
+/// tells could overtake those of earlier sessions.
 pub fn run(
     entities: Arc<Entities>,
     jobs: Arc<Jobs>,
@@ -73,7 +73,7 @@ pub fn run(
     }
 }
 
-/// Waits for the turn of a task or of a lane. `seen` is the number of the last effect that was read.
+/// Waits for the turn of a job or of a lane. `seen` is the number of the last effect that was read.
 async fn next(sender: &Sender, seen: &mut u64) -> (u64, Turn) {
     let Outbox { turns, lanes, .. } = &*sender.outbox;
     loop {

@@ -120,7 +120,7 @@ impl Step {
 impl EntityActor {
     /// Handles one command. Starts the actor first if there is none. After an error the actor is gone, because a panic
     /// may have left its state half changed. It is also gone if it has failed on a consequence of the command.
-    /// `may_have_woken` is false if the caller has woken no task since it last waited.
+    /// `may_have_woken` is false if the caller has woken no Tokio task since it last waited.
     pub async fn run(
         actor: Option<Box<Self>>,
         entities: &Arc<Entities>,

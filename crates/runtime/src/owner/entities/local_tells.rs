@@ -16,6 +16,11 @@
 //!
 //! BOUNDED-CAUSES and TELLS-IN-ORDER hold as for other tells: they share the limits, the turns and the lanes of
 //! the outbox.
+//!
+//! A tell is decided in the item of its cause if its receiver is idle and its type is `IS_PREDICTABLE`. It then needs
+//! no lane, no turn in a mailbox and no place in the outbox. An app's types are left out, because their slow code would
+//! delay the sender. If the receiver rejects the tell or fails, the tell stays an effect, so the sender's decision
+//! stands.
 
 use super::{Entities, actor::Proposed, answer_ask, send_replies};
 use crate::{

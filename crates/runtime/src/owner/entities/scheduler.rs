@@ -6,10 +6,13 @@
 //!
 //! An entity runs on one worker at a time, and gets its commands in the order of their arrival. It is not bound to
 //! a worker. The workers are ractor actors. An entity is only a state and a mailbox, because most entities
-//! get too few commands to be worth a task of their own.
+//! get too few commands to be worth a Tokio task of their own.
 //!
 //! APP-CODE-NEVER-STALLS-RAFT: a shard gets more workers while entities block some of them. An entity whose state is
 //! being rebuilt waits without a worker.
+//!
+//! A ractor actor costs a Tokio task and four channels, and an order gets only about three commands. One Tokio task for
+//! each shard, or a fixed worker for each entity, would let a slow `decide` delay other entities.
 
 use super::{
     Entities,

@@ -40,7 +40,7 @@ impl Checkpoints {
         loop {
             tick.tick().await;
             if progress.has_changed().is_ok_and(|changed| !changed) && self.machine.outdated_log().is_none() {
-                // The machine outlives this task, so the watch cannot close.
+                // The machine outlives this Tokio task, so the watch cannot close.
                 let _ = tokio::time::timeout_at(self.group.next_shared_time(IDLE_CHECKPOINT_TICK), progress.changed())
                     .await;
             }

@@ -63,7 +63,7 @@ impl ShardHost {
         host
     }
 
-    /// Runs a task until the host stops. Its panic ends the node.
+    /// Runs a Tokio task until the host stops. Its panic ends the node.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.setup.spawner.spawn(task);
     }
@@ -84,7 +84,7 @@ impl ShardHost {
         *self.group().leadership().borrow()
     }
 
-    /// True while this node has a session, even one that waits for a move.
+    /// True while this node has a session, even one that waits for a resharding.
     pub fn is_serving(&self) -> bool {
         self.owner.lock().is_some() && !self.machine().is_barred()
     }

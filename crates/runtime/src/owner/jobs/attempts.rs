@@ -1,4 +1,4 @@
-//! The attempts of one task, and the report of its end to its entity.
+//! The attempts of one job, and the report of its end to its entity.
 
 use super::{Jobs, count_given_up, give_up, queues::Queue, throttle::Start};
 use crate::{
@@ -26,9 +26,9 @@ use tokio_util::task::AbortOnDropHandle;
 const RESULT_BACKOFF: Duration = Duration::from_millis(50);
 /// The pause of a job that depends on a setting in which this node differs.
 const SETTING_PAUSE: Duration = Duration::from_millis(500);
-/// The longest pause between two calls of the task fallback.
+/// The longest pause between two calls of the job fallback.
 const FALLBACK_BACKOFF_MAX: Duration = Duration::from_secs(5);
-/// The commit of a younger task shows that this node still leads: no election is that fast.
+/// The commit of a younger job shows that this node still leads: no election is that fast.
 const FRESH_MS: u64 = 300;
 /// Maximum time for which an attempt keeps its place in the queue while a quorum confirms the leader.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
@@ -37,7 +37,7 @@ pub struct Attempts {
     pub jobs: Arc<Jobs>,
     pub number: u64,
     pub from: EntityKey,
-    /// The causal chain for the consequences of the task's end.
+    /// The causal chain for the consequences of the job's end.
     pub chain: CausalChain,
     pub queued: QueuedTask,
     pub queue: Arc<Queue>,
@@ -45,7 +45,7 @@ pub struct Attempts {
     pub deadline_ms: u64,
 }
 
-/// The result of telling an entity about the end of its task.
+/// The result of telling an entity about the end of its job.
 enum Report {
     Taken,
     /// The entity does not want to be told, or rejects the command.
@@ -174,7 +174,7 @@ impl Attempts {
         self.jobs.unrecorded.lock().remove(&self.number);
     }
 
-    /// Has the task done outside this program, and waits for its end.
+    /// Passes the job to a worker outside this program, and waits for its end.
     async fn work_elsewhere(&mut self, fallback: TaskFallback) -> Result<Vec<u8>, String> {
         let QueuedTask { task, next_at_ms, deadline_ms, .. } = self.queued.clone();
         let task = TimedTask { task, run_at_ms: next_at_ms, deadline_ms };
@@ -208,7 +208,7 @@ impl Attempts {
         }
     }
 
-    /// Waits for the task's start time, then for its queue. `None` if the deadline comes first.
+    /// Waits for the job's start time, then for its queue. `None` if the deadline comes first.
     async fn turn(&self, was_refused: bool) -> Option<(OwnedSemaphorePermit, Start)> {
         if self.queued.next_at_ms.max(self.session().clock.now_ms()) >= self.deadline_ms {
             return None;
@@ -238,7 +238,7 @@ impl Attempts {
         };
         let (context, payload) = (self.context(), task.payload.clone());
         let limit = Duration::from_millis(self.policy.attempt_timeout_ms).min(self.time_left());
-        // The handler runs in its own tokio task, so that a panic counts as a failed attempt. The attempt keeps its
+        // The handler runs in its own Tokio task, so that a panic counts as a failed attempt. The attempt keeps its
         // permit until that task has ended.
         let span = tracing::debug_span!("attempt", number = context.attempt);
         let app_code = self.session().threads.app_code.clone();
@@ -269,7 +269,7 @@ impl Attempts {
 
     fn context(&self) -> TaskContext {
         let number = self.queued.first_number.unwrap_or(self.number);
-        // A task that was in progress when its shard was backed up keeps its key after the restore.
+        // A job that was in progress when its shard was backed up keeps its key after the restore.
         let origin = self.session().machine.look(|state| state.restores.origin_of(number));
         let (cluster, shard, number) =
             origin.unwrap_or_else(|| (self.session().others.cluster(), self.session().shard, number));
@@ -296,7 +296,7 @@ impl Attempts {
         self.session().submitter.upkeep(&Item::TaskFailed { number, attempts, retry_at_ms, error }).await;
     }
 
-    /// Sets the time of the next attempt after `count` postponed ones. The task has its own backoff, so that a task which
+    /// Sets the time of the next attempt after `count` postponed ones. The job has its own backoff, so that a job which
     /// the service always refuses does not use up the rate of the others.
     fn postpone(&mut self, error: &TaskError, start: Start, count: u32) {
         let task = &self.queued.task;
@@ -350,7 +350,7 @@ impl Attempts {
     }
 
     /// The command that tells the entity about the end. `Ok(None)` if it wants none, `Err(None)` if its type is unknown
-    /// here. It takes the tag out of the task.
+    /// here. It takes the tag out of the job.
     fn command(&mut self, result: Result<Vec<u8>, String>) -> Result<Option<Versioned>, Option<String>> {
         let registry = self.jobs.entities.session.machine.registry();
         let entity_type = registry.entity_type(&self.from.entity_type).cloned().ok_or(None)?;
@@ -365,7 +365,7 @@ impl Attempts {
         }
     }
 
-    /// The entity of a task is in the same shard.
+    /// The entity of a job is in the same shard.
     fn tell(&self, command: &Versioned, dead: &Option<String>) -> impl Future<Output = CommandReply> {
         let cause = Cause::Task { number: self.number, dead: dead.clone() };
         let request = CommandRequest::new(self.from.clone(), command.clone(), cause, self.chain);
@@ -394,7 +394,7 @@ impl Drop for Gauged {
     }
 }
 
-/// Lists a task as running as long as it lives.
+/// Lists a job as running as long as it lives.
 struct Listed<'a>(&'a Jobs, u64);
 
 impl<'a> Listed<'a> {

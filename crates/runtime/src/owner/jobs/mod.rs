@@ -1,4 +1,4 @@
-//! Runs the tasks in a shard's outbox while this node owns it.
+//! Runs the jobs in a shard's outbox while this node owns it.
 //!
 //! ```text
 //! outbox ─▶ its time ─▶ a turn in its queue ─▶ attempt ─┬─ done ────────▶ told to its entity
@@ -6,8 +6,8 @@
 //!              └───────────── backoff ◀─── failed ◀─────┘
 //! ```
 //!
-//! A task leaves the outbox in the same log entry that contains the consequences of its end. So if an owner dies during
-//! an attempt, the next owner starts another one with the same idempotency key. A task that is given up always leaves a
+//! A job leaves the outbox in the same log entry that contains the consequences of its end. So if an owner dies during
+//! an attempt, the next owner starts another one with the same idempotency key. A job that is given up always leaves a
 //! dead letter, even if its entity does not want to be told.
 //!
 //! A *postponed* attempt is one that the called service has refused without doing anything. It is repeated, but it is
@@ -37,19 +37,19 @@ use tracing::field;
 
 /// Interval at which a wait checks the attempts in progress.
 const ATTEMPTS_PAUSE: Duration = Duration::from_millis(10);
-/// More tasks than the outbox keeps between their end and its record.
+/// More jobs than the outbox keeps between their end and its record.
 const UNREPORTED_MAX: usize = 4096;
 
-/// The tasks of one session.
+/// The jobs of one session.
 pub struct Jobs {
     entities: Arc<Entities>,
     pub queues: Queues,
     /// No attempt begins during a drain of this.
     pub attempts: InProgress,
     running: Mutex<BTreeSet<u64>>,
-    /// Tasks from the beginning of an attempt until its result is recorded.
+    /// Jobs from the beginning of an attempt until its result is recorded.
     unrecorded: Mutex<BTreeSet<u64>>,
-    /// The latest tasks whose entities want no result. The outbox records their ends later.
+    /// The latest jobs whose entities want no result. The outbox records their ends later.
     unreported: Mutex<VecDeque<u64>>,
 }
 
@@ -59,7 +59,7 @@ impl Jobs {
         Self { entities, queues, attempts, running, unrecorded, unreported }
     }
 
-    /// Runs the attempts of a task in the background until it ends.
+    /// Runs the attempts of a job in the background until it ends.
     pub fn start(self: &Arc<Self>, number: u64, outgoing: Outgoing) {
         let Delivery::Task(queued) = outgoing.delivery else { return };
         let queue = self.queues.of(&queued.task.handler);
@@ -91,7 +91,7 @@ impl Jobs {
         self.running.lock().contains(&number)
     }
 
-    /// The tasks with an attempt whose result is not in the log, and some that have left the outbox.
+    /// The jobs with an attempt whose result is not in the log, and some that have left the outbox.
     fn unrecorded(&self) -> Vec<u64> {
         let mut numbers = self.unrecorded.lock().clone();
         numbers.extend(self.unreported.lock().iter());
@@ -107,12 +107,12 @@ impl Jobs {
     }
 }
 
-/// The retry policy of a task: its own, or its queue's, or the built-in one.
+/// The retry policy of a job: its own, or its queue's, or the built-in one.
 pub fn policy(queued: &QueuedTask, queue: &Retry) -> Retry {
     queued.task.retry.or(*queue).or(Retry::BUILT_IN)
 }
 
-/// The deadline of a task: its own, or its queue's.
+/// The deadline of a job: its own, or its queue's.
 pub fn deadline_ms(queued: &QueuedTask, of_queue: Option<Duration>) -> Option<u64> {
     let of_queue = of_queue.filter(|_| queued.queued_at_ms > 0);
     let of_queue =

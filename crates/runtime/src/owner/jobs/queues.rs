@@ -1,4 +1,4 @@
-//! The task queues of one node. They limit concurrency and rate.
+//! The job queues of one node. They limit concurrency and rate.
 
 use super::throttle::{Start, Throttles};
 use crate::{
@@ -68,7 +68,7 @@ impl Queue {
         let (permit, start) = match self.throttles.limiting(payload) {
             None => (permit, Start::Unlimited),
             Some(throttle) => {
-                // Tasks of other kinds need the place meanwhile.
+                // Jobs of other kinds need the place meanwhile.
                 drop(permit);
                 let (permit, start) = Box::pin(throttle.pass(was_refused, self.running.clone().acquire_owned())).await;
                 (permit.ok()?, start)

@@ -3,7 +3,7 @@
 //! There is no limit until an attempt is [refused](crate::replica::TaskError::RateLimited). From then on, attempts start
 //! evenly spaced. Each refusal lowers their rate by a step, and each success raises it by a much smaller one. So the rate
 //! settles just above the service's limit, and the ratio of the steps is the share of refused attempts. The steps favour
-//! a low rate, so nodes and kinds of tasks share the service's limit without knowing of each other.
+//! a low rate, so nodes and kinds of jobs share the service's limit without knowing of each other.
 
 use crate::replica::registry::TaskKind;
 use parking_lot::Mutex;
@@ -47,7 +47,7 @@ pub struct Throttles {
 /// Spaces the attempts of one kind.
 #[derive(Default)]
 pub struct Throttle {
-    /// Tasks that were never refused wait here, in order. Only the first of them waits at `front`.
+    /// Jobs that were never refused wait here, in order. Only the first of them waits at `front`.
     line: tokio::sync::Mutex<()>,
     /// Its holder starts next.
     front: tokio::sync::Mutex<()>,
@@ -79,7 +79,7 @@ impl Throttles {
         Self { kind_of: kind_of.unwrap_or(|_| ""), is_used: AtomicBool::new(false), by_kind: Mutex::default() }
     }
 
-    /// The throttle for which a task must wait; `None` if its kind has no limit.
+    /// The throttle for which a job must wait; `None` if its kind has no limit.
     pub fn limiting(&self, payload: &[u8]) -> Option<Arc<Throttle>> {
         if !self.is_used.load(Ordering::Relaxed) {
             return None;
@@ -118,7 +118,7 @@ impl Throttles {
 }
 
 impl Throttle {
-    /// Waits for the task's start, and then for `place`. A task that `was_refused` has stood in line already.
+    /// Waits for the job's start, and then for `place`. A job that `was_refused` has stood in line already.
     pub async fn pass<T>(&self, was_refused: bool, place: impl Future<Output = T>) -> (T, Start) {
         let _line = if was_refused { None } else { Some(self.line.lock().await) };
         let _front = self.front.lock().await;

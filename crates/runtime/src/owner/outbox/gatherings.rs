@@ -3,6 +3,10 @@
 //! ASKS-ARE-ANSWERED-ONCE: nothing is lost with this memory. An ask to another shard stays in the outbox until the sender's
 //! log has its reply, so the next owner asks again, and gets the reply that the receiver has stored. The change that answers
 //! an ask within the shard stores the reply in its gathering.
+//!
+//! A reply comes back in the response to its batch. As a tell of its own, it would need an outbox row, a request and a
+//! log item more. If some asks of a gathering are slow, the owner stores the other replies, because waiting asks would
+//! keep every receiver from forgetting later numbers.
 
 use super::Outbox;
 use crate::{
@@ -29,7 +33,7 @@ pub struct Gatherings {
 struct State {
     /// By effect number. A gathering stays until its replies have taken effect.
     open: HashMap<u64, Open>,
-    /// True while a task waits in [`Gatherings::until_open`].
+    /// True while a Tokio task waits in [`Gatherings::until_open`].
     is_watched: bool,
 }
 

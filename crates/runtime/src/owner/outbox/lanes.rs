@@ -131,7 +131,7 @@ impl Lanes {
         self.advance(state, pair);
     }
 
-    /// Begins the delivery of the lane that has waited for its turn under this number. `None` for the number of a task.
+    /// Begins the delivery of the lane that has waited for its turn under this number. `None` for the number of a job.
     pub fn begin_delivery(&self, number: u64) -> Option<Pair> {
         self.state.lock().waiting_for_turn.remove(&number)
     }

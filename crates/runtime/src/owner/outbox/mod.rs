@@ -48,7 +48,7 @@ pub struct Outbox {
     pub traces: Traces,
     /// Takes the numbers of effects that need no further delivery.
     pub done: mpsc::Sender<u64>,
-    /// The other end of `done`. One task reads it.
+    /// The other end of `done`. One Tokio task reads it.
     pub delivered: tokio::sync::Mutex<mpsc::Receiver<u64>>,
     /// Notified when the deliveries must be recorded at once: there are many, or a command waits for room.
     pub room_wanted: Notify,

@@ -3,6 +3,10 @@
 //! The effects of one root have room up to `shard.outbox_per_cause`. If all of them caused several more, none could
 //! leave a full outbox. So there is a reserve for the effects that are furthest down their chains: they go first, and
 //! make room for the others. A flood uses up the reserve, too, and then waits.
+//!
+//! A limit for each entity would not work, because a popular SKU rightly replies to thousands of orders. A limit for
+//! each shard would deadlock two shards whose outboxes are full of tells for each other. Effects that are held back do
+//! not become dead letters, so that a corrected build can resume them.
 
 use super::Outbox;
 use crate::{

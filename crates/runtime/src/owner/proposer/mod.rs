@@ -3,6 +3,9 @@
 //! While `entries_in_flight` small entries or a large one are in progress, further items are collected for the next one. So
 //! entries are large under high load, and are proposed at once under low load. An idle proposer only waits for the decisions
 //! that are in progress, so that a tell within the shard shares the entry of its cause.
+//!
+//! Several small entries are in progress at once, so that a decision does not wait for the sync of the entry before its
+//! own. Under a high load, that would only make more and smaller entries, and cost processor time.
 
 mod activity;
 mod in_flight;
@@ -69,7 +72,7 @@ enum Work {
     Pause(Pause),
 }
 
-/// The proposer's queue, for actors and for the shard's own tasks.
+/// The proposer's queue, for actors and for the shard's own Tokio tasks.
 #[derive(Clone)]
 pub struct Submitter {
     queue: mpsc::Sender<Work>,

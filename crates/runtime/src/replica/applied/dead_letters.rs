@@ -1,12 +1,14 @@
 //! Dead letters: effects that were given up. They are part of the applied state. An operator can put them back into the
 //! outbox.
 //!
-//! A retry gets a new number, because receivers treat all numbers below the lowest waiting one as received. A task
+//! A retry gets a new number, because receivers treat all numbers below the lowest waiting one as received. A job
 //! keeps the idempotency key of its handler. A tell cannot take effect twice: it is given up only while its receiver
 //! reports that it has not accepted it.
 //!
 //! Each letter is in a [`Pool`], and pushes out only letters of that pool. The log entry names the pool, so all replicas
 //! drop the same letters, whichever release they run.
+//!
+//! A dead letter is no entity, so that an effect can leave the outbox, or return to it, in one log entry.
 
 use super::Outgoing;
 use crate::{

@@ -6,6 +6,8 @@
 //!
 //! HELD-MEANS-STILL: after `Complete`, every replica refuses all changes that follow in the log. A backup does not contain
 //! the hold.
+//!
+//! A flag in the catalog would reach each node at a different time, and never reach a node that is cut off.
 
 use super::Outgoing;
 use crate::replica::rows::{encode, keys, overlay::Overlay};

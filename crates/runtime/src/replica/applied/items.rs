@@ -89,7 +89,7 @@ impl AppliedState {
             self.received.write(&mut self.overlay);
         }
         match item {
-            // A chunk rebuilds many entities. Each would otherwise move the tasks of this thread to another one.
+            // A chunk rebuilds many entities. Each would otherwise move the Tokio tasks of this thread to another one.
             Item::Restore { backup, step } => hand_off(|| self.step_restore(backup, step, Ignored::Leases)),
             Item::BeginRestore { backup, cluster, head } => {
                 hand_off(|| self.step_restore(backup, Restore::Begin { cluster, head }, Ignored::LeasesAndFeed))

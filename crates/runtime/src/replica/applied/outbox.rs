@@ -60,12 +60,12 @@ pub struct Gathering {
     pub outcomes: Vec<Option<AskOutcome>>,
 }
 
-/// A task and its progress.
+/// A job and its progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueuedTask {
     /// The job as the entity requested it.
     pub task: Task,
-    /// The number under which the task was first requested, if it was a dead letter since and has a new one. The
+    /// The number under which the job was first requested, if it was a dead letter since and has a new one. The
     /// handler's idempotency key contains the first number, so the key never changes.
     pub first_number: Option<u64>,
     /// The time of the request or of the operator's retry, in milliseconds since the epoch.

@@ -160,7 +160,7 @@ mod tests {
     const GROUP: GroupId = GroupId(3);
     const SOURCE: GroupId = GroupId(1);
 
-    /// Writes a row for each tell at once, as the nodes of 0.1.2 do.
+    /// Writes a row for each tell at once. The running hash is defined by these rows.
     fn receive_with_rows(rows: &mut Overlay, number: u64, done_below: u64) {
         let key = |number| keys::received(SOURCE, number);
         rows.replicated().put_new(key(number), b"");

@@ -1,4 +1,4 @@
-//! Passes the steps of restores and moves to their writers, and does the work that concerns the whole state.
+//! Passes the steps of restores and reshardings to their writers, and does the work that concerns the whole state.
 
 use super::{AppliedState, EntityWriter};
 use crate::replica::{

@@ -9,6 +9,10 @@
 //! applied state. It begins at a random entity, so that restarts do not keep it from reaching the last ones.
 //!
 //! This module writes nothing. A state that must be rebuilt is checked after its rebuild.
+//!
+//! A check at each command would slow down the busiest entities. A stored position of the sweep would make an idle node
+//! write, and could keep the id of an erased entity. No command unfreezes an entity, because it would then decide on a
+//! state that is known to be wrong.
 
 use super::random_key::random_key;
 use crate::replica::{

@@ -63,7 +63,7 @@ pub struct DigestScan {
     /// The node of the replica. It makes the checksum of wrong states unique.
     pub node: NodeId,
     replays: Replays,
-    /// False while a move fills the shard. An entity's events then arrive apart from its state.
+    /// False while a resharding fills the shard. An entity's events then arrive apart from its state.
     has_whole_entities: bool,
     rows: Overlay,
     scan: Scan,

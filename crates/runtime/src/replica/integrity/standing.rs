@@ -17,7 +17,7 @@ pub struct Standing {
     pub digest: Option<Digest>,
     /// The last entry after which a majority of the replicas was found to have these rows.
     pub agreed_at: Option<u64>,
-    /// By the layout to which a move leads: an entry by which the move had read all rows.
+    /// By the layout to which a resharding leads: an entry by which the resharding had read all rows.
     pub copied_at: BTreeMap<u16, u64>,
     /// The differences from other replicas that still exist.
     pub differences: BTreeMap<(NodeId, Aspect), Difference>,

@@ -1,4 +1,6 @@
 //! The rows of a shard's lists. They are updated before a list is read and before a checkpoint.
+//!
+//! They are not updated at each change, because an order changes several times within milliseconds.
 
 use super::{Unlisted, by_id::is_found_by_id, counts::CountChange};
 use crate::{
@@ -117,7 +119,7 @@ impl ListWriter<'_> {
         }
         for row in after.iter().filter(|row| !before.contains(row)) {
             // A plain value has only the counts of its counted lists. The loop above still deletes such rows, because
-            // releases up to 0.1.2 wrote them.
+            // data from releases up to 0.1.2 has them.
             let is_only_counted = row.is_counted() && self.registry.is_plain_value(key);
             if !is_only_counted && !is_found_by_id(self.registry, key, row) {
                 self.overlay.local().put_new(keys::row(key, row), Bytes::new());

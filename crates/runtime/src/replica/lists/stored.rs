@@ -2,6 +2,8 @@
 //!
 //! LIST-IS-WHOLE: all parts of a union are read from one state, and an entity has the same position in each part. So an
 //! entity that moves between the parts is neither lost nor repeated.
+//!
+//! A union saves a row for each entity. The price is one scan for each of its parts.
 
 use super::by_id;
 use crate::{

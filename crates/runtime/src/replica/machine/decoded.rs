@@ -1,6 +1,9 @@
 //! The events that this node's actors have decoded already (READ-BACK), so that its replica need not decode them again.
 //!
 //! They are only a cache. Other replicas decode the same events from the entry, and so does this one after a restart.
+//!
+//! The events of a large log item are not kept, because no limit would count their memory while they wait for the
+//! commit.
 
 use crate::replica::{entry::Proposal, registry::Events};
 use parking_lot::Mutex;

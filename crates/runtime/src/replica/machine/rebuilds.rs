@@ -4,7 +4,7 @@ use super::ShardMachine;
 use crate::replica::{applied::Rebuild, registry::app_code::Code};
 use quorate_entity::EntityKey;
 
-/// A rebuild lets other tasks run after this number of pages of events.
+/// A rebuild lets other Tokio tasks run after this number of pages of events.
 const PAGES_PER_TURN: usize = 8;
 
 pub(super) struct RebuildTask {

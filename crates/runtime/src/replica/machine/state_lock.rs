@@ -1,7 +1,7 @@
 //! The lock of a replica's applied state.
 //!
-//! APP-CODE-NEVER-STALLS-RAFT: `evolve`, `rows` and `check` run under this lock. If one of them blocks, the tasks that
-//! wait for the lock must not block the other workers of the runtime, too.
+//! APP-CODE-NEVER-STALLS-RAFT: `evolve`, `rows` and `check` run under this lock. If one of them blocks, the Tokio tasks
+//! that wait for the lock must not block the other workers of the runtime, too.
 
 use crate::replica::registry::app_code::hand_off;
 use parking_lot::{Mutex, MutexGuard};

@@ -1,4 +1,4 @@
-//! Wakes the tasks that wait for the next change of an entity.
+//! Wakes the Tokio tasks that wait for the next change of an entity.
 
 use foldhash::HashMap;
 use parking_lot::Mutex;

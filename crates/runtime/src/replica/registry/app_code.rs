@@ -1,6 +1,6 @@
 //! Runs an app's code so that it may block.
 //!
-//! APP-CODE-NEVER-STALLS-RAFT: a call runs on its task's own thread, in one of two ways.
+//! APP-CODE-NEVER-STALLS-RAFT: a call runs on its Tokio task's own thread, in one of two ways.
 //!
 //! | way | cost | used |
 //! |---|---|---|
@@ -14,6 +14,8 @@
 //! A current-thread runtime has no other worker. Calls run in place there, and slow ones are reported when they end.
 //!
 //! Code that runs under the lock of a replica's state has its own rules: see [`under_lock`].
+//!
+//! A separate pool of threads for an app's code would add two wake-ups to each call.
 
 pub mod under_lock;
 

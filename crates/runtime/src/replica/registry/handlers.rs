@@ -5,14 +5,14 @@ use quorate_entity::{TimedTask, codec, decode_payload, encode_payload};
 use serde::{Serialize, de::DeserializeOwned};
 use std::sync::Arc;
 
-/// Information for a task handler about the present attempt.
+/// Information for a job handler about the present attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskContext {
     /// The same for all attempts, also after failovers and restarts. Pass it on to the services that the handler calls.
     pub idempotency_key: String,
     /// The number of the attempt, starting at 1.
     pub attempt: u32,
-    /// The entity that requested the task.
+    /// The entity that requested the job.
     pub entity_type: String,
     /// The id of the entity that requested the job.
     pub entity_id: String,
@@ -25,7 +25,7 @@ pub enum TaskError {
     /// Another attempt may succeed. The job runs again if its retry policy allows it.
     #[error("{0}")]
     Retry(String),
-    /// A retry cannot help, so the task fails permanently.
+    /// A retry cannot help, so the job fails permanently.
     #[error("{0}")]
     Fatal(String),
     /// Like `Retry`, but the next attempt waits at least `seconds`, or longer if the retry policy says so.
@@ -37,14 +37,14 @@ pub enum TaskError {
         seconds: u32,
     },
     /// Only for Quorate's own handlers. The called service has done nothing because of its rate limit. The attempt does
-    /// not count, and the tasks of its kind slow down.
+    /// not count, and the jobs of its kind slow down.
     #[doc(hidden)]
     #[error("the rate limit is reached")]
     RateLimited {
-        /// The time in which no task of this kind starts.
+        /// The time in which no job of this kind starts.
         pause: std::time::Duration,
     },
-    /// Only for Quorate's own handlers. The called service has done nothing, for a reason that concerns only this task.
+    /// Only for Quorate's own handlers. The called service has done nothing, for a reason that concerns only this job.
     /// The attempt does not count.
     #[doc(hidden)]
     #[error("{0}")]
@@ -66,13 +66,13 @@ impl TaskError {
     }
 }
 
-/// Reads the kind of a task from its payload. Under a service's rate limit, each kind has its own rate and its own line.
+/// Reads the kind of a job from its payload. Under a service's rate limit, each kind has its own rate and its own line.
 pub type TaskKind = fn(&[u8]) -> &'static str;
 
 pub type TaskHandler =
     Arc<dyn Fn(TaskContext, Vec<u8>) -> BoxFuture<'static, Result<Vec<u8>, TaskError>> + Send + Sync>;
 
-/// Has the tasks done that have no handler in this program: see
+/// Runs the jobs that have no handler in this program: see
 /// [`Extension::task_fallback`](crate::cluster::Extension::task_fallback).
 pub type TaskFallback =
     Arc<dyn Fn(TaskContext, TimedTask) -> BoxFuture<'static, Result<Vec<u8>, TaskError>> + Send + Sync>;

@@ -63,8 +63,8 @@ pub fn note(group: GroupId, name: &[u8]) -> Vec<u8> {
 /// The key that stores a group's current generation. It is outside of all generations.
 pub fn generation(group: GroupId) -> Vec<u8> {
     let mut key = b"generation:".to_vec();
-    // Keys of shards begin with the group's number. This key begins like those of group 26,469. The limit of moves
-    // keeps group numbers below that, so the two never collide.
+    // Keys of shards begin with the group's number. This key begins like those of group 26,469. The limit of
+    // reshardings keeps group numbers below that, so the two never collide.
     key.extend_from_slice(&group.0.to_be_bytes());
     key
 }

@@ -1,4 +1,4 @@
-//! The kinds of rows in a shard's applied state, and their fate in backups, moves and digests.
+//! The kinds of rows in a shard's applied state, and their fate in backups, reshardings and digests.
 //!
 //! No `match` here has a catch-all, so a new kind does not compile until each of them has decided on it.
 
@@ -61,7 +61,7 @@ row_kinds! {
         Answer = [b'i'],
         /// Number: a tell that its receiver has rejected.
         RejectedTell = [b'j'],
-        /// Index, part: the keys that a log entry has changed in a parent of a move, until they are sent.
+        /// Index, part: the keys that a log entry has changed in a parent of a resharding, until they are sent.
         TrackedKeys = [b'k'],
         /// Type, list, of, order, id: a row of a list. Type, 0xff, list, of: the number of rows of a counted list.
         List = [b'l'],
@@ -85,9 +85,9 @@ row_kinds! {
     single {
         /// The settings and bounds of the feed, once it was on.
         Feed = [b'F'],
-        /// In a shard that a move has made: the feeds that its feed continues.
+        /// In a shard that a resharding has made: the feeds that its feed continues.
         FeedAncestry = [b'F', b'a'],
-        /// In a child of a move: its last chunk, and whether it is open.
+        /// In a child of a resharding: its last chunk, and whether it is open.
         Intake = [b'b', b'c'],
         /// The highest version that an erased entity has had, by type.
         ErasedVersions = [b'b', b'e'],
@@ -95,11 +95,11 @@ row_kinds! {
         VersionFloor = [b'b', b'f'],
         /// An operator's hold, or the end of the last one.
         Hold = [b'b', b'h'],
-        /// In a child of a move: its inheritance, until it opens.
+        /// In a child of a resharding: its inheritance, until it opens.
         Inheritance = [b'b', b'i'],
-        /// In a parent of a move: its progress and its seal.
+        /// In a parent of a resharding: its progress and its seal.
         Outflow = [b'b', b'm'],
-        /// In a parent of a move: the index below which the rows of the feed are sent.
+        /// In a parent of a resharding: the index below which the rows of the feed are sent.
         FeedSent = [b'b', b'n'],
         /// The numbers that other clusters and parents have given to effects.
         Origins = [b'b', b'o'],
@@ -164,7 +164,7 @@ impl RowKind {
     }
 
     /// The definitions of indexes come first, so that no child has to build one. Timers and effects come last, because
-    /// most of them live only briefly. A move in progress has stored its place in this order.
+    /// most of them live only briefly. A resharding in progress has stored its place in this order.
     pub const fn in_move(self) -> InMove {
         use RowKind::*;
         match self {

@@ -33,7 +33,7 @@ pub struct Overlay {
     flushing: Option<Arc<Changes>>,
     /// Number of checkpoints that have begun.
     checkpoints: u64,
-    /// Exists during a move.
+    /// Exists during a resharding.
     tracked: Option<Tracked>,
 }
 

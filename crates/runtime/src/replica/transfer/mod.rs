@@ -1,4 +1,4 @@
-//! Copies a shard's rows: into a backup, to the shards of a move, or to another replica.
+//! Copies a shard's rows: into a backup, to the shards of a resharding, or to another replica.
 
 pub mod backup;
 pub mod moving;

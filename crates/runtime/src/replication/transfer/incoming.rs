@@ -1,7 +1,10 @@
 //! The one owner of a group's incoming snapshot. It is idle, receiving or installing.
 //!
-//! SNAPSHOT-IS-WHOLE: all work happens under one lock, in a task that no request can cancel. So no transfer begins
-//! during an installation, and no staged rows are deleted while they are in use.
+//! SNAPSHOT-IS-WHOLE: all work happens under one lock, in a Tokio task that no request can cancel. So no transfer
+//! begins during an installation, and no staged rows are deleted while they are in use.
+//!
+//! The rows are stored beside the old state, and one write switches to them. An installation in place would leave a
+//! mixture of old and new rows after a crash.
 
 use super::{CHUNK_BYTES_MAX, Place, Reply, Request, SnapshotEnd, TransferId, decompress, too_large};
 use crate::{

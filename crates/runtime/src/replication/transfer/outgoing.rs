@@ -1,6 +1,9 @@
 //! Sends snapshots, and keeps the entries that their receivers need next.
 //!
 //! MINORITY-NEVER-STALLS: a transfer reads a pinned view, so checkpoints and writes go on however slow it is.
+//!
+//! Without those entries, a slow receiver would need another snapshot as soon as it had installed the first, and a
+//! large shard would never catch up.
 
 use super::{KIND, Place, Reply, Request, SnapshotEnd, TransferId, compress};
 use crate::{

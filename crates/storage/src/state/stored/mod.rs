@@ -1,16 +1,16 @@
-//! Reads the lists of the formats 2 to 5, in which each run is a tier with one piece.
+//! Reads the lists of the formats 2 to 5, in which each sorted file is a tier with one piece.
 //!
 //! ```text
 //! CRC32C u32 | (id u64 | offset of the root block u64 | its bytes u32)*     oldest first
 //! ```
 //!
-//! A list with a compressed run begins with [`WITH_PLAIN_BYTES`], and each of its entries ends with the size that the run
-//! would have without compression, as a `u64`.
+//! A list with a compressed sorted file begins with [`WITH_PLAIN_BYTES`], and each of its entries ends with the size
+//! that the sorted file would have without compression, as a `u64`.
 
 use super::manifest::{ENTRY_BYTES, Entry, Place};
 use crate::journal::record::u64_at;
 
-/// No run has this id.
+/// No sorted file has this id.
 const WITH_PLAIN_BYTES: [u8; 8] = [0xff; 8];
 
 /// Decodes a list without its checksum. `None` if an entry is incomplete.

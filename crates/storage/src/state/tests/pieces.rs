@@ -18,7 +18,7 @@ struct Lab {
     faults: Faults,
     model: BTreeMap<Vec<u8>, Bytes>,
     random: StdRng,
-    /// The space for the runs.
+    /// The space for the sorted files.
     disk_bytes: u64,
     peak_bytes: u64,
     dir: tempfile::TempDir,
@@ -52,7 +52,8 @@ impl Lab {
         Self::open(dir, model)
     }
 
-    /// Stores the list as format 5 did, without the extents of its runs, and opens the store again. No run may be cut.
+    /// Stores the list as format 5 did, without the extents of its sorted files, and opens the store again. No sorted
+    /// file may be cut.
     fn reopen_as_format_5(self) -> Self {
         let mut list = [[0; 4].as_slice(), &[0xff; 8]].concat();
         for run in self.list().iter().flat_map(|tier| tier.runs()) {

@@ -18,7 +18,7 @@ use smallvec::SmallVec;
 
 /// Maximum number of events in a row. A reader tries this many keys for an event, so it is a part of the format.
 const EVENTS_MAX: usize = 8;
-/// Maximum size of the events that share a row, in bytes. A row must fit into a chunk of a restore or of a move.
+/// Maximum size of the events that share a row, in bytes. A row must fit into a chunk of a restore or of a resharding.
 const SHARED_BYTES_MAX: usize = 16 << 10;
 
 /// A decoded row. It has at least one event.

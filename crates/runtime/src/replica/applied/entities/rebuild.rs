@@ -2,8 +2,8 @@
 //! the state is too large to be stored.
 //!
 //! APP-CODE-NEVER-STALLS-RAFT: apply needs no state. It stores the events of such an entity and leaves the rebuild
-//! *pending*. A background task folds the events without the lock of the applied state (`machine::rebuilds`). Code that
-//! needs the state should wait for that task; otherwise it does the rebuild itself, under the lock.
+//! *pending*. A background Tokio task folds the events without the lock of the applied state (`machine::rebuilds`).
+//! Code that needs the state should wait for that task; otherwise it does the rebuild itself, under the lock.
 //!
 //! The list rows of a pending entity show the version at which it was loaded. They are updated when its rebuild ends.
 
@@ -251,7 +251,7 @@ impl EntityReader<'_> {
             return Ok(None);
         }
         let mut events = self.history(&rebuild.key, rebuild.after, PAGE_EVENTS)?;
-        // In a move, a new shard gets events before the record that counts them.
+        // During a resharding, a new shard gets events before the record that counts them.
         events.retain(|event| event.sequence <= version);
         if events.is_empty() {
             rebuild.fail();

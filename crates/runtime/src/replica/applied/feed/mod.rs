@@ -1,7 +1,7 @@
 //! A shard's feed of committed changes: one row for each log entry that changes entities of the published types.
 //!
 //! ```text
-//! row:  time of its latest change (u64, big endian) · pointers · their offsets, if a move has divided the row
+//! row:  time of its latest change (u64, big endian) · pointers · their offsets, if a resharding has divided the row
 //! ```
 //!
 //! A row has only pointers to events. So data that an entity deletes leaves no copy here.

@@ -1,7 +1,10 @@
-//! Carries the feed across a move to more shards.
+//! Carries the feed across a resharding.
 //!
 //! A child gets its entities' part of each row, under the same index, and continues its parent's indexes. So a position in
 //! the parent names the same place in each child.
+//!
+//! A parent's cursor names the same place in each child. It is still refused, with its successors, because its consumer
+//! would otherwise never learn of the other children.
 
 use super::{AppliedFeed, FeedRecord, FeedRow, FeedStep, Pointer, Settings};
 use crate::{

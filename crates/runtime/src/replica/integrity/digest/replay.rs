@@ -53,7 +53,7 @@ impl Replays {
         self.waiting.is_empty()
     }
 
-    /// APP-CODE-NEVER-STALLS-RAFT: `evolve` may block, so another thread takes over the tasks of this one.
+    /// APP-CODE-NEVER-STALLS-RAFT: `evolve` may block, so another thread takes over the Tokio tasks of this one.
     pub fn step(&mut self, rows: &Overlay) -> Result<(), Error> {
         hand_off(|| {
             let mut events = 0;

@@ -12,6 +12,9 @@
 //!
 //! Invariant: a stored difference has its event in the store. The checkpoint that deletes the event also replaces the
 //! differences: see [`Overlay::detach_from`].
+//!
+//! A value below 256 bytes stays whole, because its copy in a compressed block is too small to justify a second read. A
+//! replica that has received a snapshot has whole values until their entities change.
 
 use super::{Checkpoint, Overlay};
 use crate::replica::rows::{RowKind, keys, wrong_row_at};

@@ -10,6 +10,11 @@
 //!
 //! This needs segments that keep their bounds. So a segment ends between the two neighbours whose keys have the
 //! shortest common prefix. That bound stays when entities come and go, until the segment outgrows its size and splits.
+//!
+//! So a store gets one more copy of a shard each time the shard doubles.
+//!
+//! A sort on disk would need room for a second copy of the shard, and leave personal data in temporary files. One pass
+//! for each range of ages would read all states once for each range, and retention would change every block of a range.
 
 use super::cursor::{Cursor, Pair};
 use crate::replica::{

@@ -53,8 +53,8 @@ pub struct ShardHead {
 
 /// The shard of another cluster that assigned the effect numbers up to this one. A restored shard keeps this record.
 ///
-/// A task's idempotency key contains the cluster, the shard and the number. So a task that was in progress at the backup
-/// keeps its key, and two tasks to which both clusters gave the same number later have different keys.
+/// A job's idempotency key contains the cluster, the shard and the number. So a job that was in progress at the backup
+/// keeps its key, and two jobs to which both clusters gave the same number later have different keys.
 ///
 /// An origin that covers no number records the restore itself: see `backup::lineage`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

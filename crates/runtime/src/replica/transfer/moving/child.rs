@@ -2,6 +2,9 @@
 //!
 //! ONE-WRITER: a child ignores a chunk unless it follows the last one. So the late chunk of a former owner cannot replace
 //! the newer rows that the next owner has sent.
+//!
+//! A count or an index row cannot be divided by its key, so the child computes those. Unlike a restore, it gets the
+//! stored states, so that a busy entity's history is not folded again and again.
 
 use super::{Moving, Row};
 use crate::replica::{

@@ -1,6 +1,9 @@
 //! Counts the rows that a parent's scan will find.
 //!
 //! It reads the keys once, from a pin. The applied state counts the rows that clients add ahead of the scan afterwards.
+//!
+//! The store has no numbers of rows for each kind. Samples would be far off, because entities differ in their numbers
+//! of rows.
 
 use crate::replica::{
     applied::AppliedState,

@@ -1,4 +1,4 @@
-//! A replica's part in a move to more shards. An old shard is the *parent* of the new shards that get its entities.
+//! A replica's part in a resharding. An old shard is the *parent* of the new shards that get its entities.
 //!
 //! ```text
 //! parent: tracks its changes ─▶ reads all rows and the changed ones ──▶ is sealed ─▶ reads its inheritance
@@ -38,7 +38,7 @@ use std::collections::BTreeSet;
 /// A key, and the row's value or its deletion.
 pub type Row = (Bytes, Option<Bytes>);
 
-/// A step of a move, in a log entry. `layout` is the number of the layout to which the move leads.
+/// A step of a resharding, in a log entry. `layout` is the number of the layout to which the resharding leads.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Step {
     /// Makes a parent track its changes.
@@ -49,7 +49,7 @@ pub enum Step {
     Seal { layout: u16, attempt: u32 },
     /// The catalog has aborted this attempt, and all before it.
     Unseal { layout: u16, attempt: u32, at_ms: u64 },
-    /// The catalog has cancelled the move. Each such step deletes some of the tracked keys.
+    /// The catalog has cancelled the resharding. Each such step deletes some of the tracked keys.
     Forget { layout: u16, at_ms: u64 },
     /// Rows for a child.
     Chunk(Chunk),
@@ -69,7 +69,7 @@ pub enum Access {
     Filling,
 }
 
-/// The part of the applied state that belongs to moves.
+/// The part of the applied state that belongs to resharding.
 #[derive(Default)]
 pub struct Moving {
     /// Exists in a parent.

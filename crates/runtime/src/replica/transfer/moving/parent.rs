@@ -14,17 +14,17 @@ use serde::{Deserialize, Serialize};
 /// Number of rows with tracked keys that are deleted at once.
 const DELETE_STEP: usize = 256;
 
-/// A parent's progress in a move.
+/// A parent's progress in a resharding.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outflow {
-    /// The move, as it was when the parent began to track.
+    /// The resharding, as it was when the parent began to track.
     pub of: Move,
     /// The next owner continues here.
     pub position: Position,
     /// The last attempt for which the parent was sealed, or which it knows to be aborted.
     pub attempt: u32,
     pub is_sealed: bool,
-    /// True while the tracked keys of a cancelled move are deleted.
+    /// True while the tracked keys of a cancelled resharding are deleted.
     pub is_cancelled: bool,
 }
 
