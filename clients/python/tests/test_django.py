@@ -151,6 +151,33 @@ def test_apps_keep_their_tasks_apart_and_send_them_after_all_transactions(cluste
         subprocess.run([sys.executable, "check.py"], cwd=tmp_path, env=environment, check=True)
 
 
+FAILING_CALLBACK = """
+    import django, pytest
+    django.setup()
+    from django.db import transaction
+    from mail.tasks import app, send
+
+    later = []
+    with pytest.raises(ZeroDivisionError), transaction.atomic():
+        send.delay()
+        transaction.on_commit(lambda: 1 / 0)
+        transaction.on_commit(lambda: later.append("called"))
+        with pytest.raises(KeyError), transaction.atomic():
+            send.delay()
+            raise KeyError
+        send.delay()
+        send.delay()
+    assert len(app.sync.tasks.list(queue="two-apps")["data"]) == 3
+    assert not later, "Django still skips the program's own callbacks"
+"""
+
+
+def test_committed_tasks_are_sent_although_an_earlier_callback_raises(tmp_path):
+    with node_in_memory() as url:
+        environment = write_project(tmp_path, PROJECT | {"check.py": FAILING_CALLBACK}, [url])
+        subprocess.run([sys.executable, "check.py"], cwd=tmp_path, env=environment, check=True)
+
+
 SCATTERED = {
     "settings.py": """
         import os, threading
