@@ -64,7 +64,7 @@ def test_each_value_arrives_with_its_unset_fields_unless_its_union_needs_them_se
 def test_each_released_form_is_read(cases, written_by, release):
     forms = written_by(release)
     misread = {(name, use) for name, use, text in forms if repr(cases[name].read(use, text)) != repr(cases[name].value)}
-    # Since 0.1.3, the JSON of four arguments stands for the first member of their union, which takes any field.
+    # The JSON of four arguments stands for the first member of their union, which takes any field.
     assert len(misread) == (4 if release == "1fec3ed8" else 0), misread
     assert all(name.startswith("union") and name.endswith("extra=allow") and use == "argument" for name, use in misread)
 

@@ -69,7 +69,7 @@ def test_an_app_that_logs_to_a_file_does_not_silence_the_worker(lab, monkeypatch
 
 
 def test_a_task_that_waits_for_a_subtask_without_a_place_says_so(lab, monkeypatch):
-    monkeypatch.setenv("AT_IMPORT", "import quorate_client.tasks.subtasks as module; module.PATIENCE_SECONDS = 1.0")
+    monkeypatch.setenv("AT_IMPORT", "import quorate_client.tasks.subtasks as module; module.TIMEOUT_SECONDS = 1.0")
     worker = lab.worker("--concurrency=1", module="ordinary")
     parent = lab.send(ordinary.wait_for_subtask, lab.queue)
     wait_until(lambda: "WARNING `wait_for_subtask` has waited" in worker.text(), "the worker warns")

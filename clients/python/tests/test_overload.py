@@ -1,4 +1,4 @@
-"""The client in a rush. No node is needed: the responses are given, and the clock is simulated."""
+"""The client under overload. No node is needed: the responses are given, and the clock is simulated."""
 
 import asyncio
 import heapq
@@ -29,7 +29,7 @@ def refusal(code="overloaded"):
     return httpx.Response(429, json={"code": code}, headers={"retry-after": "1"})
 
 
-class Rush:
+class Overload:
     """Plays the nodes and the clock. By default, the nodes refuse all requests before the time `until`."""
 
     def __init__(self):
@@ -64,18 +64,18 @@ class Rush:
 
 
 @pytest.fixture
-def rush(monkeypatch):
-    rush = Rush()
-    clock = types.SimpleNamespace(monotonic=lambda: rush.now, sleep=time.sleep)
+def busy(monkeypatch):
+    busy = Overload()
+    clock = types.SimpleNamespace(monotonic=lambda: busy.now, sleep=time.sleep)
     for module in (http, result, commits, run_protocol):
         monkeypatch.setattr(module, "time", clock)
     monkeypatch.setattr(random, "uniform", random.Random(1).uniform)
-    return rush
+    return busy
 
 
 @pytest.fixture
-def caller(rush):
-    return http.Caller(Nodes(NODES), rush, token=None, timeout=30.0)
+def caller(busy):
+    return http.Caller(Nodes(NODES), busy, token=None, timeout=30.0)
 
 
 def reads(caller, count):
@@ -90,32 +90,32 @@ async def in_task(call):
         running.reset(token)
 
 
-def test_pauses_follow_retry_after_and_grow(rush, caller):
-    [error] = rush.run(*reads(caller, 1))
-    pauses = [later - earlier for earlier, later in itertools.pairwise(rush.sent_at)]
+def test_pauses_follow_retry_after_and_grow(busy, caller):
+    [error] = busy.run(*reads(caller, 1))
+    pauses = [later - earlier for earlier, later in itertools.pairwise(busy.sent_at)]
     assert isinstance(error, UnavailableError)
     assert 1 < pauses[0] <= 1 + SPREAD_MIN < max(pauses) <= 1 + PAUSE_MAX
     assert min(pauses) >= 1
-    assert 29 <= rush.now <= 30
+    assert 29 <= busy.now <= 30
 
 
-def test_long_rush_gets_few_attempts_for_each_call(rush, caller):
-    errors = rush.run(*reads(caller, 1000))
+def test_long_overload_gets_few_attempts_for_each_call(busy, caller):
+    errors = busy.run(*reads(caller, 1000))
     assert all(isinstance(error, UnavailableError) for error in errors)
-    assert len(rush.sent_at) <= 1350
+    assert len(busy.sent_at) <= 1350
 
 
 @pytest.mark.parametrize("seconds", [1, 20])
-def test_batch_finishes_soon_after_the_rush(rush, caller, seconds):
-    rush.until = seconds
-    assert rush.run(*reads(caller, 2000)) == [DONE] * 2000
-    assert rush.now < seconds + 5
+def test_batch_finishes_soon_after_the_overload(busy, caller, seconds):
+    busy.until = seconds
+    assert busy.run(*reads(caller, 2000)) == [DONE] * 2000
+    assert busy.now < seconds + 5
 
 
-def test_batch_finishes_while_a_third_of_the_requests_is_refused(rush, caller):
+def test_batch_finishes_while_a_third_of_the_requests_is_refused(busy, caller):
     admitted = itertools.cycle([True, True, False])
-    rush.admits = lambda: next(admitted)
-    assert rush.run(*reads(caller, 2000)) == [DONE] * 2000
+    busy.admits = lambda: next(admitted)
+    assert busy.run(*reads(caller, 2000)) == [DONE] * 2000
 
 
 def test_budget_has_limits():
@@ -126,63 +126,63 @@ def test_budget_has_limits():
     assert sum(budget.take(now=1000.0) for _ in range(2000)) == RETRIES_MAX
 
 
-def test_refusal_keeps_the_owner_of_a_queue(rush, caller):
+def test_refusal_keeps_the_owner_of_a_queue(busy, caller):
     caller.nodes.forwarded("mail", caller.nodes.current, now=0.0)
     owner = caller.nodes.of("mail")
-    rush.until = 1
-    rush.run(caller.request("POST", "/v1/tasks", queue="mail"))
+    busy.until = 1
+    busy.run(caller.request("POST", "/v1/tasks", queue="mail"))
     assert caller.nodes.of("mail") == owner
 
 
-def test_request_of_a_task_outlasts_the_rush(rush, caller):
-    rush.until = 100
-    assert rush.run(in_task(*reads(caller, 1))) == [DONE]
+def test_request_of_a_task_outlasts_the_overload(busy, caller):
+    busy.until = 100
+    assert busy.run(in_task(*reads(caller, 1))) == [DONE]
 
 
 @pytest.mark.parametrize(("code", "seconds"), [("overloaded", OVERLOAD_SECONDS), ("inbox-full", 30)])
-def test_request_of_a_task_has_a_time_limit(rush, caller, code, seconds):
-    rush.refused = refusal(code)
-    [error] = rush.run(in_task(*reads(caller, 1)))
+def test_request_of_a_task_has_a_time_limit(busy, caller, code, seconds):
+    busy.refused = refusal(code)
+    [error] = busy.run(in_task(*reads(caller, 1)))
     assert error.code == code
-    assert seconds - 1 <= rush.now <= seconds
+    assert seconds - 1 <= busy.now <= seconds
 
 
-def test_wait_for_a_result_outlasts_the_rush_within_its_timeout(rush, caller):
-    rush.until = 100
-    [error] = rush.run(in_task(result.ended(caller, "tsk_2", 5.0)))
+def test_wait_for_a_result_outlasts_the_overload_within_its_timeout(busy, caller):
+    busy.until = 100
+    [error] = busy.run(in_task(result.ended(caller, "tsk_2", 5.0)))
     assert isinstance(error, TimeoutError)
-    assert rush.now <= 6
-    assert rush.run(result.ended(caller, "tsk_2", None)) == [None]
+    assert busy.now <= 6
+    assert busy.run(result.ended(caller, "tsk_2", None)) == [None]
 
 
-def test_worker_reports_outlast_the_rush_and_need_no_budget(rush, caller, monkeypatch):
+def test_worker_reports_outlast_the_overload_and_need_no_budget(busy, caller, monkeypatch):
     monkeypatch.setattr(RetryBudget, "take", lambda self, now: False)
-    rush.until = 100
+    busy.until = 100
     protocol = Protocol(caller, "worker", lease=10.0)
     task = Leased("tsk_1", "mail", {}, 1, "token", 10.0)
     reports = protocol.complete("mail", []), protocol.extend(task), commits.post(caller, "kind", [])
-    assert rush.run(*reports) == [[], None, DONE["results"]]
+    assert busy.run(*reports) == [[], None, DONE["results"]]
 
 
-def test_release_of_a_run_is_repeated_while_its_shard_is_overloaded(rush, caller):
-    rush.until = 100
-    rush.refused = httpx.Response(200, json={"results": [{"code": "overloaded"}]})
+def test_release_of_a_run_is_repeated_while_its_shard_is_overloaded(busy, caller):
+    busy.until = 100
+    busy.refused = httpx.Response(200, json={"results": [{"code": "overloaded"}]})
     run = Leased("w:kind:1", "kind", {}, 1, "token", 10.0)
-    assert rush.run(Protocol(caller, "worker", lease=10.0).runs.release(run)) == [None]
-    assert rush.now >= 100
+    assert busy.run(Protocol(caller, "worker", lease=10.0).runs.release(run)) == [None]
+    assert busy.now >= 100
 
 
-def test_wait_for_a_connection_leaves_time_for_a_retry(rush):
+def test_wait_for_a_connection_leaves_time_for_a_retry(busy):
     class Queued(http.AsyncIO):
         def is_full(self, *, waits):
             return True
 
         async def send_direct(self, exchange, *, waits):
-            rush.now += 60
-            return rush.done if rush.now > 60 else rush.refused
+            busy.now += 60
+            return busy.done if busy.now > 60 else busy.refused
 
         async def sleep(self, seconds):
-            rush.now += seconds
+            busy.now += seconds
 
     caller = http.Caller(Nodes(NODES), Queued(verify=False), token=None, timeout=30.0)
     assert asyncio.run(caller.read(dict, "/v1/orders/ord_1")) == DONE

@@ -154,6 +154,10 @@ class Quorate(Resources[Awaits]):
         with `False` it shares the memory of other tasks. By default `quorate-worker` chooses.
 
         Raises `ValueError` for a value that the cluster would refuse, and if another function has the name.
+
+        A program that sends the task by name, and does not declare it, must name the queue and the other options
+        itself. If it names no `retries`, the task gets the queue's number of attempts, and the worker lowers that
+        number to the function's `retries`.
         """
 
         def declare(function: Callable[..., Any]) -> Task[..., Any, Any]:
@@ -224,6 +228,9 @@ class Quorate(Resources[Awaits]):
         no node was up; by default they get one task. Workers register the schedule when they start. Further schedules
         of a function get `.2`, `.3` and so on. Above `@app.workflow`, it starts one run at each time. With
         `unique_key`, it skips a time while the last task or run is open. The other options are those of `task`.
+
+        For a workflow, the schedule creates the task `NAME:start` in the queue `NAME`. That task gets the options,
+        starts the run, and returns the key of the new or open run.
         """
         given = {"rate": rate, "retry_for": retry_for, "timeout": timeout, "isolated": isolated}
         of_function: dict[str, Any] = {option: value for option, value in given.items() if value is not None}
@@ -325,6 +332,9 @@ class Quorate(Resources[Awaits]):
 
         A run keeps the `version` with which it began, and is cancelled after `deadline`. `lanes` spreads the keys over
         so many shards; a worker refuses another number while runs exist.
+
+        `deadline` applies only to the runs that Python starts. With `lanes=4`, the cluster has the kinds `NAME.0` to
+        `NAME.3`.
         """
 
         def declare(function: Any) -> WorkflowDef[..., Any]:
@@ -362,6 +372,8 @@ class Quorate(Resources[Awaits]):
 
         The state of an earlier `version` passes through `upgrade`. An actor is deleted when it has had no message for
         `expires`. A message that still raises after `retries` blocks its actor. `lanes` is as for workflows.
+
+        A crash of the process is a failed attempt, too, but the method then runs at least twice, whatever `retries` is.
         """
 
         def declare(cls: type[A]) -> type[A]:

@@ -7,7 +7,7 @@ each worker: watches each part ──a change──▶ task with the part's `uni
 A part has at most one task, whose lease selects the reader. The task ends when it has caught up, so a consumer without
 changes takes no place in a worker.
 
-A move to more shards spreads each part over several. The old part's task stores their cursors, so none overtakes it.
+A resharding spreads each part over several. The old part's task stores their cursors, so none overtakes it.
 
 A snapshot does not show deletions. So a consumer that has missed changes stops, or starts over if it has `on_reset`:
 
@@ -60,7 +60,7 @@ WATCHING_MAX = 32
 """Requests of one consumer that wait for changes at a time. More parts take turns, with a shorter wait."""
 
 PARTS_SECONDS = 5.0
-"""Interval at which a worker looks for new parts, which a move to more shards or a restore can bring."""
+"""Interval at which a worker looks for new parts, which a resharding or a restore can bring."""
 
 RETRY_SECONDS = 1.0
 
@@ -314,7 +314,7 @@ class Consumer:
         log.warning("the consumer `%s` has %s new parts, which wait for its present tasks", self.name, added)
         await self._wait_for_tasks(cursor.part for cursor in known)
         for cursor in known:
-            # Its task has ended just before the move, or has failed. The caller tries again.
+            # Its task has ended just before the resharding, or has failed. The caller tries again.
             if await cursor.find() and await self._has_successors(cursor):
                 return
         for cursor in cursors:

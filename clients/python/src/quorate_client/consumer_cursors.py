@@ -76,7 +76,7 @@ class Cursor:
     async def _start(self) -> str:
         consumer = self._consumer
         first_parts = await first_parts_of(self._caller, consumer.name)
-        # A move or a restore has added this part, and has put things there that the consumer may not have seen.
+        # A resharding or a restore has added this part, with things that the consumer may not have seen.
         if first_parts is not None and self.part >= first_parts:
             return "snapshot"
         if consumer.start != "now":

@@ -91,7 +91,19 @@ class UnavailableError(ApiError, statuses=(429, 502, 503, 507)):
 
 
 class OutcomeUnknownError(ApiError, statuses=(504,)):
-    """The write may have happened, or a part of it. It is safe to send it again with `idempotency_key`."""
+    """The write may have happened, or a part of it. It is safe to send it again with `idempotency_key`.
+
+    An attempt got 500, 502, 504 or no response, or a batch or an import may be partly done. A later refusal does not
+    change that, and is the `__cause__`.
+
+    A repeated task can get the error `idempotency-key-reused`, for example if only the first one had a trace. The first
+    call has then taken effect. Concurrent calls of `delay()` share a request, and their keys work only in the same
+    process, which keeps the last 64 MiB of such requests. Repeating one call enqueues the other tasks of its request,
+    too, each once.
+
+    The key is `None` for `put_many`, which is safe to repeat, and for a start with `signal` or `reuse`, which no key
+    can repeat.
+    """
 
 
 class TaskError(QuorateError):

@@ -137,6 +137,8 @@ class Collection(Resource[M]):
         `where` takes the fields that cannot be keywords: `find({"address.city": "Oslo"})`. `order` names the last field
         of the index, and the bounds apply to it. `id`, `created_at` and `updated_at` are the entry's own, unless the
         documents have such a field. While the index is being built, it waits up to the app's timeout.
+
+        Without `order`, bounds raise `TypeError` unless `indexes` leaves only one possible field.
         """
         params = self._query({**(where or {}), **equal}, order, {"gt": gt, "gte": gte, "lt": lt, "lte": lte})
         if not params and self._fields is None:
@@ -216,5 +218,5 @@ def _text(value: object) -> str:
 
 
 def _bound_text(bound: Bound) -> str:
-    """The manual of 0.1.5 puts quotes around a text that looks like a number. That bound is JSON already."""
+    """A program may put quotes around a text that looks like a number. That bound is JSON already."""
     return bound if isinstance(bound, str) and re.fullmatch(r'"-?\d[\d.eE+-]*"', bound) else _text(bound)

@@ -27,7 +27,7 @@ class CursorGoneError(ApiError, statuses=(410,)):
 
     @property
     def successors(self) -> dict[int, str]:
-        """After a move to more shards: the cursor for each part that continues this one, which is among them."""
+        """After a resharding: the cursor for each part that continues this one, which is among them."""
         return {place["part"]: place["cursor"] for place in self.problem.get("successors") or ()}
 
 

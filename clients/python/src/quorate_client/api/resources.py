@@ -220,7 +220,9 @@ class Documents(Resource[M]):
     async def put_many(self, collection: str, documents: Mapping[str, Json]) -> None:
         """Creates or replaces documents by their ids, in their order and in few requests.
 
-        An error has `stored_ids`. If one document is too large or invalid, it also has its `document_id`.
+        It stops at the first request that fails. The error's `stored_ids` lists the documents of the earlier requests.
+        After an `InvalidRequestError` no others are stored, and `document_id` names the one that is too large or
+        invalid. After any other error, some documents of the failed request may be stored.
         """
         await put_in_batches(self._caller, f"/v1/documents/{quote(collection, safe='')}", documents)
 

@@ -49,6 +49,11 @@ class TaskBackend(BaseTaskBackend):
     """`TASKS = {"default": {"BACKEND": "quorate_client.django.TaskBackend"}}`. It uses the setting `QUORATE`.
 
     With `"OPTIONS": {"on_commit": False}` it sends each task at once, also inside a transaction.
+
+    Each task has the name `django-task` in the cluster, with its path as the first argument, and runs in an isolated
+    process. With `"QUEUES": []`, a worker serves `default` and the queues in the `@task(…)` of the modules that it has
+    imported. Of a result, `errors`, `started_at` and `worker_ids` describe only the last attempt, and earlier workers
+    have an empty name. A cancelled task is `FAILED`.
     """
 
     supports_defer = True

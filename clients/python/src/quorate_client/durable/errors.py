@@ -18,7 +18,13 @@ class Fail(Exception):  # noqa: N818 - it asks for something, as `Retry` does
 
 
 class Cancelled(Exception):  # noqa: N818 - a workflow may catch it and go on
-    """The workflow was cancelled, or has passed its deadline. One operation raises this; later ones work."""
+    """The workflow was cancelled, or has passed its deadline. One operation raises this; later ones work.
+
+    It is an `Exception`, so that programs can clean up in `except Exception`. A loop could then catch it for ever. So a
+    second exception, which `except Exception` does not catch, ends the function in two cases: somebody cancels again
+    after the function has gone on, or the deadline has passed and the function comes back to an operation that it had
+    reached before.
+    """
 
 
 class Reject(Exception):  # noqa: N818 - it is an answer

@@ -2,6 +2,9 @@
 
 The value's own place has an envelope that names the pieces. Their names contain its hash, so the remains of a crashed
 attempt do no harm.
+
+The limit of 64 KiB for one value stays, because the limits of states, commits and leases depend on it. A piece has 63
+KiB. The pieces of a child's input or result also count in the journal of its parent.
 """
 
 from __future__ import annotations

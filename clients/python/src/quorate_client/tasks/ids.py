@@ -1,4 +1,7 @@
-"""Computes the id that the cluster will give to a task. docs/reference/tasks.md has the rule."""
+"""Computes the id that the cluster will give to a task. docs/reference/tasks.md has the rule.
+
+Django's backend needs the id before the commit. An id of its own would not work with `app.tasks.get`.
+"""
 
 from __future__ import annotations
 

@@ -14,7 +14,12 @@ from .celery import REPLACEMENTS
 
 
 class TaskOptions(TypedDict, total=False):
-    """Options of a function's tasks (`@app.task(…)`) or of one task (`apply_async(…)`)."""
+    """Options of a function's tasks (`@app.task(…)`) or of one task (`apply_async(…)`).
+
+    A negative `countdown` or `expires` counts as zero. `key` and `unique_key` may be any text: the client sends the
+    SHA-256 hash of one that the API would refuse. A call with an `idempotency_key` carries no trace context, because a
+    repeated request must have the same body. Workflows and `self.send` of actors refuse a task with `unique_key`.
+    """
 
     queue: str
     countdown: Span | None

@@ -62,7 +62,11 @@ def has_loop() -> bool:
 
 
 class AsyncResult(Generic[R]):
-    """A task that was sent. In asynchronous code, await it to know that the task is durable."""
+    """A task that was sent. In asynchronous code, await it to know that the task is durable.
+
+    In one event loop, up to 100 calls of `get()` each wait on a connection. Further calls poll, together up to 200
+    times a second.
+    """
 
     def __init__(
         self,
@@ -194,7 +198,7 @@ async def last_state(caller: Caller, path: str, name: str, timeout: float | None
     deadline = began + (float("inf") if timeout is None else timeout)
     while True:
         left = max(deadline - time.monotonic(), 0.0)
-        with waiting_for(caller, min(left, subtasks.PATIENCE_SECONDS) if is_subtask else left) as wait:
+        with waiting_for(caller, min(left, subtasks.TIMEOUT_SECONDS) if is_subtask else left) as wait:
             limit = max(left - wait, LAST_ANSWER)
             try:
                 with outlasting_overload(left):

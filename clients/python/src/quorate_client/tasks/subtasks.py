@@ -1,4 +1,7 @@
-"""Warns about a task that waits for a subtask which does not start."""
+"""Warns about a task that waits for a subtask which does not start.
+
+Freeing the slot of a waiting task would start every parent task of a backlog before the first subtask.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ from ..types import TaskInfo
 
 log = logging.getLogger("quorate.worker")
 
-PATIENCE_SECONDS = 5.0
+TIMEOUT_SECONDS = 5.0
 """Time for which a task may wait for the start of a subtask without a warning."""
 
 REPEAT_SECONDS = 60.0
@@ -29,7 +32,7 @@ def warn_if_queued(subtask: TaskInfo, since: float) -> None:
     global _warned_at
     task, now = running.get(None), time.monotonic()
     is_due = subtask["status"] == "queued" and "next_attempt_at" not in subtask
-    if task is None or not is_due or now - since < PATIENCE_SECONDS or now - _warned_at < REPEAT_SECONDS:
+    if task is None or not is_due or now - since < TIMEOUT_SECONDS or now - _warned_at < REPEAT_SECONDS:
         return
     _warned_at = now
     log.warning(

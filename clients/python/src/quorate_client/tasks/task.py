@@ -204,6 +204,10 @@ class Task(Generic[P, C, R]):
         `task` is a `RunningTask` with the id and the arguments, and `error` is a `TaskFailedError`. The hook may leave
         out parameters. It runs as a task of its own in the same queue, so it is retried if it raises. A hook that
         is declared with `@app.task` keeps its options.
+
+        The hook's task is named `NAME:on_failure`. A hook with parameters reads the ended task, and fails if that is
+        deleted. If the sender lacks the hooks, the worker adds them, so none runs if such a task ends before it starts.
+        Workers hand back a hook that the code does not have, like any unknown task.
         """
         return self._add_hook(hook, "on_failure", "failed")
 
@@ -233,6 +237,9 @@ class Task(Generic[P, C, R]):
         """Sends a task with options: `apply_async("ord_1", countdown=60)`.
 
         The forms of Celery work, too: `apply_async(["ord_1"], {"copy": True})` and `apply_async(args=["ord_1"])`.
+
+        A list and a dict have Celery's meaning if the dict names parameters of the function and the values fit their
+        annotations, or if no other meaning fits. Otherwise they are two arguments, with a warning if that is ambiguous.
         """
         as_celery = celery_arguments(self.name, self.parameters, positional) if args is None and not kwargs else None
         given, named = as_celery or arguments(positional, args, kwargs)

@@ -58,6 +58,9 @@ class Environment:
         """Moves the node's clock from one due time to the next, and settles at each. So no lease runs out.
 
         `advance("next")` takes one such step, however long it is. The clock stays if nothing will be due.
+
+        The clock also runs while steps execute, so each `ctx.sleep` begins slightly late. This call makes up for that:
+        `advance("7d")` completes seven consecutive sleeps of one day.
         """
         if by == "next":
             await self._settled(timeout)

@@ -294,8 +294,8 @@ class Caller:
     ) -> Answer | httpx.Response:
         """`timeout` limits all attempts together. `wait` is time that the node waits on purpose; it comes on top.
 
-        A request about a `queue` prefers the node that owns it. A worker's request that `holds_lease` outlasts a
-        rush, and does not wait for the retries of other requests. With `poll`, the caller can end the wait. A write
+        A request about a `queue` prefers the node that owns it. A worker's request that `holds_lease` outlasts an
+        overload, and does not wait for the retries of other requests. With `poll`, the caller can end the wait. A write
         `in_parts` may be partly done when it is refused.
         """
         refuse_in_workflow()

@@ -1,6 +1,8 @@
-"""Keeps the retries of a client from multiplying a rush, in which nodes refuse requests with 429.
+"""Keeps the retries of a client from multiplying an overload, in which nodes refuse requests with 429.
 
 The first attempt of a request never waits, so one flooded queue does not hold up other calls.
+
+A retry waits for `Retry-After` and a random time of up to 2 seconds. A worker's renewals and results need no budget.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ RETRIES_IDLE = 20.0
 """Time alone fills the budget up to this many retries."""
 
 RETRIES_PER_SUCCESS = 2.0
-"""More than one, so that a backlog of refused requests drains faster and faster after a rush."""
+"""More than one, so that a backlog of refused requests drains faster and faster after an overload."""
 
 RETRIES_MAX = 1000.0
 

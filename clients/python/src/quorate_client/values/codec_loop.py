@@ -2,6 +2,8 @@
 
 A codec's *home* is the loop that calls it first. Plain code has no loop, so it sends its calls to that home. If there
 is none, the *lasting loop* of the process becomes the home, and runs in a thread of its own.
+
+Running every codec in the lasting loop would break one that shares a client with the program's loop.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 The JSON has no type tags: the annotation alone decides what a value becomes. A value that would arrive as something
 else is refused with `TypeError` or `ValueError`.
+
+Type tags would tie the payload to Python. Annotations of JSON's own types, such as `int`, are not checked.
 """
 
 from __future__ import annotations

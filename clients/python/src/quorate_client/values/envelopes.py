@@ -22,7 +22,16 @@ CONCURRENT_MAX = 16
 
 
 class ValueCodec(Protocol):
-    """Changes values before they reach the cluster: it may encrypt them, or store them elsewhere."""
+    """Changes values before they reach the cluster: it may encrypt them, or store them elsewhere.
+
+    The codec gets several values at a time, and its time does not count towards a `timeout`. It may keep a connection:
+    in each process, it stays in the event loop that calls it first. For plain code, that is a lasting loop in a thread,
+    so a codec should not block.
+
+    Size limits apply to the encoded value, and for `emit` also to the value before encoding. Each worker process keeps
+    up to 32 MiB of decoded values of runs in memory. A call can be repeated with its `idempotency_key` only if `encode`
+    returns the same JSON again.
+    """
 
     async def encode(self, json: Any, /) -> Any:
         """Returns JSON from which `decode` gets the value back."""

@@ -2,6 +2,14 @@
 
 Pydantic's JSON does not say which fields were set. So unset fields are either left out, or the member `$unset` lists
 their paths. The second form also keeps the value of a `default_factory`, and of a default that a deploy changes.
+
+A task's argument leaves unset fields out, if the model can be rebuilt without them. Results, the input of a workflow,
+and the messages and state of an actor normally have the second form. `$unset` is removed before pydantic sees the JSON,
+so `extra="forbid"` works. A `RootModel` that needs `$unset` has its own JSON in `$root`.
+
+A subclass of the annotated model is refused, and so is a model with a changed private attribute. If the JSON of a
+union's member looks like another member, other forms are tried, which may leave out unset fields or make them arrive as
+set. If no form tells the members apart, the value is refused.
 """
 
 from __future__ import annotations

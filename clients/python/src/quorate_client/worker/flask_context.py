@@ -2,6 +2,9 @@
 
 Attempts inherit the context of the import. Flask-SQLAlchemy has one session for each context, so they would commit and
 roll back each other's rows.
+
+If the app keeps objects that its import has loaded, an isolated process keeps their session, and rolls it back after
+each attempt.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Serves a queue that the app's tasks had before a deploy, while it has tasks and no worker of its own."""
+"""Serves a queue that the app's tasks had before a deploy, while it has tasks and no worker of its own.
+
+Serving every queue that contains a known task would take tasks that were sent to special workers. A former queue is
+served when no other worker has served it for 6.5 seconds. An empty one is forgotten after a week.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Makes a process of the worker behave like an ordinary Python process: its default event loop, and its end."""
+"""Makes a process of the worker behave like an ordinary Python process: its default event loop, and its end.
+
+In an isolated plain function, `asyncio.get_event_loop()` behaves as in a new interpreter, even if an earlier task has
+closed the loop. At the end, the app's threads get 1 second, and then its exit handlers run.
+"""
 
 from __future__ import annotations
 

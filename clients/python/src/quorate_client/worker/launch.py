@@ -3,6 +3,8 @@
 A fork takes milliseconds, and shares the memory of the imported code. But it has none of its parent's threads, and
 shares its parent's connections. So if the import of the app leaves a thread or an open connection, each child imports
 the app itself. The same holds for an exit handler of the program: in a fork it would clean up what others still use.
+
+A thread that the import starts then runs in the supervisor and in each child.
 """
 
 from __future__ import annotations

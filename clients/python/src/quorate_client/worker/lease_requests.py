@@ -1,4 +1,7 @@
-"""`LeaseRequests` sends a worker's lease requests. A task that arrives for an abandoned one loses no attempt."""
+"""`LeaseRequests` sends a worker's lease requests. A task that arrives for an abandoned one loses no attempt.
+
+After SIGTERM, the worker waits for such tasks up to 5 s behind a proxy, and up to 10 s if its node is frozen.
+"""
 
 from __future__ import annotations
 

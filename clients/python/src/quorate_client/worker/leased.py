@@ -1,4 +1,9 @@
-"""Tasks that this worker has leased, and how many more it should lease."""
+"""Tasks that this worker has leased, and how many more it should lease.
+
+A worker prefetches as many tasks as it can finish in 0.25 seconds, and fewer while the cluster is slow. Its death costs
+each leased task an attempt, because the cluster cannot tell which ones had started. So it does not prefetch from a
+queue that has a function with `retries=0`, or whose last leased tasks include one on its last attempt.
+"""
 
 from __future__ import annotations
 

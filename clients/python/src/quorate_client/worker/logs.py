@@ -1,4 +1,8 @@
-"""Sets up logging so that both the app's own set-up and the worker's lines work."""
+"""Sets up logging so that both the app's own set-up and the worker's lines work.
+
+The lines of the logger `quorate.worker` go to the app's handlers. If none of those prints to the standard output or
+error, the worker also writes them to the standard error. `--log-level` sets their level, unless the app has set one.
+"""
 
 from __future__ import annotations
 

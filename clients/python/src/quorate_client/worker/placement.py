@@ -3,6 +3,9 @@
 A function that uses memory which tasks share runs in a shared process, and any other plain function in an isolated one.
 A database session that lives outside of the code is never given to two attempts at once. Such code is isolated. If it
 also needs shared memory, or if the worker has no isolated processes, its attempts take turns.
+
+Isolating every plain function would silently give each one its own copy of a module's locks and counters. So would
+isolating all code with a session, which is why such code takes turns if it certainly shares memory.
 """
 
 from __future__ import annotations

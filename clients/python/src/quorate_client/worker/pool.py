@@ -8,6 +8,9 @@ A task runs in one of two kinds of processes:
 
 Workflows and actors run in shared processes. After one has died, their kinds run in isolated ones.
 Functions that share memory stay in the first shared processes for as long as those live.
+
+Counting a failed attempt for all tasks of a dead process would let one bad task use up the attempts of healthy ones.
+Running all plain functions in threads would restart healthy tasks after each crash.
 """
 
 from __future__ import annotations

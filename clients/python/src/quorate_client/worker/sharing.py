@@ -2,6 +2,10 @@
 
 In separate processes, one lock or counter would silently become several. This module reads the source of a function,
 and of the program's own functions that it names. It runs none of that code. `libraries` judges other objects.
+
+Only objects that live outside of the function count, also those from `functools.cache`. Settings, loggers, and clients
+such as those of `requests` and `redis` need no sharing. A session is any object with one transaction, such as a
+connection, unless the code uses it inside `with lock:`.
 """
 
 from __future__ import annotations

@@ -172,7 +172,7 @@ class Worker:
         # `_follow_deploy` tries again, so a worker can start before its cluster.
         with contextlib.suppress(asyncio.TimeoutError):
             await asyncio.wait_for(self._register_declarations(), DECLARATIONS_SECONDS)
-        # Further workers often start because of a rush.
+        # Further workers often start because of an overload.
         with outlasting_overload():
             for queue, rate in self.app.rates.items():
                 await _log_refusal(f"the rate of `{queue}`", rates.declare(self.app, queue, rate))

@@ -85,7 +85,10 @@ class Workflow:
 
     @property
     def is_replaying(self) -> bool:
-        """True at a place that the run is known to have passed before. Use it to keep logs from repeating."""
+        """True at a place that the run is known to have passed before. Use it to keep logs from repeating.
+
+        It is never true at a new place. After the last recorded operation, another worker may see false again.
+        """
         return self._playback.is_replaying
 
     @property
@@ -106,6 +109,9 @@ class Workflow:
         """The same context with options: `ctx.options(retries=3).step(…)`.
 
         `name` is that of the entry in the journal. `timeout` limits one attempt of a step, or a whole child or wait.
+
+        A child task ignores `retry_for`, and a child workflow takes only `name` and `timeout`, which is its deadline.
+        The worker warns about an option that has no effect.
         """
         given: dict[str, Any] = {"name": name, "retries": retries, "retry_for": retry_for, "timeout": timeout}
         given |= {"backoff_min": backoff_min, "backoff_max": backoff_max}
@@ -123,6 +129,14 @@ class Workflow:
         """Runs a function in this worker, and records its result. After that it never runs again.
 
         An exception is retried, by default 9 times. Then this raises `StepFailedError`.
+
+        The function gets a copy of the context variables, and of each argument that a task could take, which a replay
+        compares with the journal. It gets any other argument itself, such as a connection, and a replay does not check
+        it. A failed step that nothing has awaited fails the run when the function returns or restarts.
+
+        A result that cannot be stored blocks the run, and `resume` runs the step again. But a step that starts at most
+        once raises `StepFailedError` after `resume`, and one with too large a result raises it at once. That error has
+        `is_work_done`, and blocks the run unless the function catches it.
         """
         return self._playback.ask_step(Step(self._definition.app, fn, args, kwargs, self._options))
 
@@ -142,7 +156,10 @@ class Workflow:
     @overload
     def send(self, target: Inbox, data: Json = None, /) -> Awaitable[None]: ...
     def send(self, target: Any, /, *args: Any, **kwargs: Any) -> Awaitable[None]:
-        """Starts a task or a workflow that outlives this one, or sends a message or a signal. It happens once."""
+        """Starts a task or a workflow that outlives this one, or sends a message or a signal. It happens once.
+
+        It does not wait for the delivery, so the handle of a new workflow can raise `NotFoundError` at first.
+        """
         label, op, hashed, _ = op_for(target, args, kwargs, self._options, self._definition.app)
         return self._ask(label, hashed, op | {"detach": True} if op["op"] == "child" else op, lambda _: None)
 
@@ -206,6 +223,15 @@ class Workflow:
         """Has a function run as a step if the workflow fails or is cancelled. The last one runs first.
 
         Register it before the step that it undoes, because a failed step may have half happened.
+
+        The undoing waits for work in progress. A running step finishes, and the thread of one that has timed out gets
+        30 seconds, after which the run is blocked. A child workflow is cancelled, and the run waits for its end. A
+        running child task gets 10 seconds, and is then cancelled. After a task was cancelled or has expired while it
+        ran, the run waits for the `--lease` of its own worker, plus 3 seconds. Meanwhile the journal's entry
+        `quorate:wait for children` names the child.
+
+        The run does not wait for work that `send` has started, for threads that a step has started itself, or for a
+        worker that has lost its lease on the run.
         """
         step = Step(self._definition.app, fn, args, kwargs, self._options)
         step.is_compensation = True

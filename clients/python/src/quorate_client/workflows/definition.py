@@ -86,6 +86,12 @@ class WorkflowDef(Startable[P, R], Generic[P, R]):
         """Starts a run: `await fulfil.start("ord_1", key="ord_1")`. When it returns, the run is durable.
 
         Raises `ConflictError` if a run with this key has other arguments. Without an event loop it blocks.
+
+        With `key=`, a type checker checks only positional arguments. `with_options(key=…)` lets it check them all.
+
+        The pieces of a large input follow after the run is created. If the call is interrupted, repeat it with the same
+        key, or the run fails after an hour. Such an input cannot be combined with `reuse`. In the commit of an actor's
+        method, the input may have only 64 KiB.
         """
         key = kwargs.pop("key", self.options.get("key"))
         handle = self.handle(fresh_key() if key is None else key)

@@ -2,6 +2,9 @@
 
 An `on_failure` function that finds no room is recorded in the entry `UNDO`, where it replaces the function before it.
 That entry stays open until the run ends. The functions run in order, so the latest one proves that the others are done.
+
+A full journal blocks the run, and `cancel` with `resume` then undoes it. But a run with `on_failure` functions fails
+and is undone at once if it starts too many operations together, before `should_restart` is true.
 """
 
 from __future__ import annotations

@@ -88,6 +88,9 @@ class Handle(Generic[R]):
 
         Raises `Reject` for a rejection, and `ConflictError` if the run ends first. After `TimeoutError` the question
         stays with the run; another call with the same `idempotency_key` waits for it again.
+
+        It also raises `ConflictError` if the run restarts after it has read the question. A run keeps its latest 32 KiB
+        of replies, even across a restart.
         """
         path, text = path_of("workflows", self.kind, self.key, "calls", name), encode(plain(data))
         limit = self._app.caller.timeout if timeout is None else time_left(timeout)

@@ -101,7 +101,7 @@ def _unseen_failure(playback: Playback) -> Ending | None:
 async def _stop_children(definition: WorkflowDef[..., Any], playback: Playback, context: Workflow) -> None:
     """Returns when no child can take effect any more."""
     names = [name for name in context._children if not playback.is_full or name in playback.journal.entries]
-    # Earlier releases began an undo without this step.
+    # An undo that a worker of an earlier release has begun lacks this step.
     if not names or (playback.unasked and CHILDREN not in playback.journal.entries):
         return
     for operation in list(playback.unresolved.values()):

@@ -2,6 +2,8 @@
 
 Only outcomes from the journal wake its tasks, and it runs their callbacks in a fixed order until none is left. So
 tasks, locks, queues and races of asyncio behave alike in each replay. Any other wait blocks the run.
+
+asyncio's timers block the run, too. Durable ones would add entries that the journals of unfinished runs do not have.
 """
 
 from __future__ import annotations

@@ -31,7 +31,10 @@ class OutputItem:
 
 
 class Output:
-    """Loop over it with `async for`, or with `for` in code without an event loop. It ends with the run."""
+    """Loop over it with `async for`, or with `for` in code without an event loop. It ends with the run.
+
+    The worker sends a step's first value at once, and later ones in batches every 100 ms.
+    """
 
     def __init__(self, app: Client, kind: str, path: str, after: str | None, *, events: bool) -> None:
         self._app = app

@@ -1,4 +1,8 @@
-"""`Patch`: the answer of `ctx.patched`."""
+"""`Patch`: the answer of `ctx.patched`.
+
+Only a recorded operation proves that a run has passed a place. Outcomes do not, because several of them can arrive
+before the run wakes up.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Sends the commits of leased runs. Those of one kind share requests."""
+"""Sends the commits of leased runs. Those of one kind share requests.
+
+A child process sends its commits itself, which saves a hop through the supervisor for each step. The supervisor only
+extends and ends the lease, with commits that have no number.
+"""
 
 from __future__ import annotations
 

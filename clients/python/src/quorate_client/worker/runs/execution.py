@@ -8,6 +8,8 @@ _run_function ──▶ _start_fresh ──▶   Steps   ──▶ _commit ─�
 
 The function gets an outcome only after the cluster has recorded it. There is one commit at a time; whatever happens
 meanwhile goes into the next one.
+
+The last step has a commit apart from the end of the run, so that no code sees a result before it is durable.
 """
 
 from __future__ import annotations
