@@ -115,7 +115,7 @@ pub async fn restore<E: Display>(
     known_shards(&router)?;
     let next = router.layouts().borrow().next;
     if let Some(shards) = next.map(|next| next.to.shards) {
-        let why = format!("the cluster is moving to {shards} shards; restore the backup after that");
+        let why = format!("the cluster is growing to {shards} shards; restore the backup after that");
         return Err(RestoreError::Incompatible(why));
     }
     let mut restore = Restoring {

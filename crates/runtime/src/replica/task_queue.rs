@@ -2,7 +2,7 @@
 //!
 //! All jobs of one handler on one node share one queue, whichever shards they come from. A rate for the whole cluster
 //! is divided among the nodes, by the number of shards that each owns. That needs no agreement between nodes, but one
-//! node cannot use the part that another leaves unused. See docs/internals/design.md#jobs.
+//! node cannot use the part that another leaves unused.
 //!
 //! Permits from an entity would be exact, but cost a commit for each attempt. Permits from the memory of one owner
 //! would let one unavailable shard stop all jobs. The limit on concurrency applies to each node, because a share of it

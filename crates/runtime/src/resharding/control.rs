@@ -117,25 +117,25 @@ pub enum GrowError {
         wanted: u16,
     },
     /// Another resharding is under way.
-    #[error("the cluster is moving to {shards} shards; wait for that, or end it with `{program} grow --cancel`", program = program::name())]
+    #[error("the cluster is growing to {shards} shards; wait for that, or end it with `{program} grow --cancel`", program = program::name())]
     OtherMove {
         /// The number of shards to which that resharding leads.
         shards: u16,
     },
     /// These members are not known to run a build that supports resharding.
-    #[error("a move needs this version on every member: upgrade, start or remove {}; nothing happened", .0.join(", "))]
+    #[error("each member needs this version to reshard: upgrade, start or remove {}; nothing happened", .0.join(", "))]
     OldMembers(Vec<String>),
     /// Some members have too little disk space or memory.
     #[error("{0}; nothing happened")]
     NoRoom(String),
     /// The numbers for new groups are used up.
-    #[error("the cluster has begun {MOVES_MAX} moves, which is the limit; restore a backup into a new cluster")]
+    #[error("the cluster has begun {MOVES_MAX} reshardings, which is the limit; restore a backup into a new cluster")]
     TooManyMoves,
     /// A replica of this shard is barred, or differs from another one.
     #[error("a replica of shard {0} may be wrong, so it must not be copied; `{program} status` names it", program = program::name())]
     WrongReplica(ShardId),
     /// There is nothing to cancel.
-    #[error("no move is under way; one that has switched to its new shards cannot be taken back")]
+    #[error("no resharding is under way; one that has switched to its new shards cannot be taken back")]
     NoMove,
     /// The catalog or a shard did not answer. The call can be repeated.
     #[error(transparent)]
@@ -229,7 +229,7 @@ impl MemberNeeds {
         let disk = free.map(|free| format!("{name} needs {disk} of disk space for the copy, and has {free} free"));
         let memory = limit.map(|limit| {
             format!(
-                "{name} needs a `node.memory_max` of {}MiB during the move, and has {}MiB",
+                "{name} needs a `node.memory_max` of {}MiB during the resharding, and has {}MiB",
                 memory >> 20,
                 limit >> 20
             )
