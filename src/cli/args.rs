@@ -34,7 +34,7 @@ pub(super) enum Command {
     Remove(Remove),
     /// List the shards: owner, replicas, progress
     Shards(Operator),
-    /// Move the cluster to more shards while it runs, so that more nodes can share the work
+    /// Reshard the running cluster: give it more shards, so that more nodes can share the work
     Grow(super::grow::Grow),
     /// List the entities of a type, show one with its history, send it a command, or stop it
     Entity(super::entity::Entity),
@@ -246,7 +246,7 @@ pub(super) struct Remove {
   quorate hold                     writes get 503 `held`; timers, jobs, tells and leases of tasks wait
   quorate hold --off               the cluster goes on
 The hold lasts through restarts. A backup of a held cluster has every acknowledged write, and is restored without the
-hold. To move to another cluster: hold, back up, restore, and stop the old one. For more shards, see `quorate grow`."
+hold. To migrate to a new cluster: hold, back up, restore, and stop the old one. For more shards, see `quorate grow`."
 )]
 pub(super) struct Hold {
     /// End the hold

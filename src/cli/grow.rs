@@ -1,4 +1,4 @@
-//! `quorate grow`: begins a move to more shards and follows it. The cluster finishes the move without this command.
+//! `quorate grow`: begins a resharding and follows it. The cluster finishes the resharding without this command.
 
 mod members;
 mod progress;
@@ -19,12 +19,12 @@ use quorate_telemetry::__private::program;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// Pause between two checks of the move.
+/// Pause between two checks of the resharding.
 const LOOK_PAUSE: Duration = Duration::from_millis(250);
 /// Time for which the first request is retried.
-const FIRST_PATIENCE: Duration = Duration::from_secs(15);
-/// Time without an answer after which the command stops following a move. All nodes can restart within it.
-const FOLLOW_PATIENCE: Duration = Duration::from_secs(120);
+const FIRST_TIMEOUT: Duration = Duration::from_secs(15);
+/// Time without an answer after which the command stops following. All nodes can restart within it.
+const FOLLOW_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -33,17 +33,17 @@ const FOLLOW_PATIENCE: Duration = Duration::from_secs(120);
   quorate grow --shards 48 --dry-run   show the disk space and memory that each node needs
   quorate grow --shards 48             copy in the background, then switch with a short pause
   quorate grow --cancel                keep the old shards; possible until the switch
-Add the nodes first. Waits until the switch; --timeout limits each request, not this wait. The move goes on if the
-command ends: run it again to follow the same move. At the switch, consumers of the feed get new cursors."
+Add the nodes first. Waits until the switch; --timeout limits each request, not this wait. Resharding goes on if the
+command ends: run it again to see the progress. At the switch, consumers of the feed get new cursors."
 )]
 pub(super) struct Grow {
-    /// Number of shards after the move: a multiple of the present number, up to 1024
+    /// Number of shards after resharding: a multiple of the present number, up to 1024
     #[arg(long, group = "what", value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     shards: Option<u16>,
-    /// Only check the move, and show what it needs
+    /// Only check the resharding, and show what it needs
     #[arg(long, conflicts_with = "cancel")]
     dry_run: bool,
-    /// Cancel the move in progress
+    /// Cancel the resharding in progress
     #[arg(long, group = "what")]
     cancel: bool,
     #[command(flatten)]
@@ -56,7 +56,7 @@ pub(super) async fn run(args: &Grow) -> Result<(), Failure> {
     let (answer, shown) = match args.shards {
         Some(shards) if args.dry_run => {
             let body = json!({"shards": shards, "dry_run": true});
-            let answer = members.request(Method::PUT, Some(&body), FIRST_PATIENCE).await?;
+            let answer = members.request(Method::PUT, Some(&body), FIRST_TIMEOUT).await?;
             if answer["shards"] != shards {
                 warn_of_feed(operator).await;
             }
@@ -65,8 +65,8 @@ pub(super) async fn run(args: &Grow) -> Result<(), Failure> {
         }
         Some(shards) => (grow(&mut members, shards, operator).await?, format!("the cluster has {shards} shards")),
         None => {
-            let answer = members.request(Method::DELETE, None, FIRST_PATIENCE).await?;
-            let shown = format!("the move is cancelled; the cluster keeps its {} shards", answer["shards"]);
+            let answer = members.request(Method::DELETE, None, FIRST_TIMEOUT).await?;
+            let shown = format!("resharding is cancelled; the cluster keeps its {} shards", answer["shards"]);
             (answer, shown)
         }
     };
@@ -93,26 +93,26 @@ async fn grow(members: &mut Members, shards: u16, operator: &Operator) -> Result
 }
 
 async fn begin_and_follow(members: &mut Members, shards: u16, operator: &Operator) -> Result<Value, Failure> {
-    let begun = members.request(Method::PUT, Some(&json!({"shards": shards})), FIRST_PATIENCE).await;
+    let begun = members.request(Method::PUT, Some(&json!({"shards": shards})), FIRST_TIMEOUT).await;
     let mut growth = match begun {
         Err(Failure::Unavailable(why)) if members.may_have_acted() => return Err(gave_up(&why, shards)),
         begun => begun?,
     };
     if growth["move"]["shards"] == shards {
-        output::note(&format!("moving from {} to {shards} shards", growth["shards"]));
+        output::note(&format!("resharding from {} to {shards} shards", growth["shards"]));
         warn_of_feed(operator).await;
     }
     let mut progress = Progress::default();
     while !has_switched(&growth, shards)? {
         progress.show(&growth["move"]);
         tokio::time::sleep(LOOK_PAUSE).await;
-        let read = members.request(Method::GET, None, FOLLOW_PATIENCE).await;
+        let read = members.request(Method::GET, None, FOLLOW_TIMEOUT).await;
         growth = read.map_err(|failure| gave_up(&failure.to_string(), shards))?;
     }
     Ok(growth)
 }
 
-/// Fails if the move has ended without a switch.
+/// Fails if the resharding has ended without a switch.
 fn has_switched(growth: &Value, shards: u16) -> Result<bool, Failure> {
     if growth["shards"] == shards {
         return Ok(true);
@@ -120,10 +120,10 @@ fn has_switched(growth: &Value, shards: u16) -> Result<bool, Failure> {
     if growth["move"]["shards"] == shards {
         return Ok(false);
     }
-    // The cluster forgets the reason when the next move begins.
-    let reason = growth["cancelled"].as_str().unwrap_or("another move has begun since");
+    // The cluster forgets the reason when the next resharding begins.
+    let reason = growth["cancelled"].as_str().unwrap_or("another resharding has begun since");
     Err(Failure::operation(format!(
-        "the move to {shards} shards was cancelled: {reason}; the cluster has {} shards",
+        "resharding to {shards} shards was cancelled: {reason}; the cluster has {} shards",
         growth["shards"]
     )))
 }
@@ -134,17 +134,17 @@ fn gave_up(why: &str, shards: u16) -> Failure {
 
 fn goes_on(shards: u16) -> String {
     format!(
-        "a move that has begun goes on: follow it with `quorate grow --shards {shards}`, or end it with \
+        "a resharding that has begun goes on: follow it with `quorate grow --shards {shards}`, or end it with \
          `quorate grow --cancel`"
     )
 }
 
-/// Ignores errors: an app without a feed lacks the route, and the move does not depend on the answer.
+/// Ignores errors: an app without a feed lacks the route, and resharding does not depend on the answer.
 async fn warn_of_feed(operator: &Operator) {
     if ask(&operator.target, "/v1/feed").await.is_ok_and(|feed| !list(&feed["types"]).is_empty()) {
         output::note(
             "warning: the feed is on; at the switch its consumers get 410, and miss changes unless they go on with its \
-             `successors`, as the newest Python client does (docs/operate/growing.md)",
+             `successors`, as the Python client does (docs/operate/growing.md)",
         );
     }
 }
@@ -156,7 +156,7 @@ fn render_plan(growth: &Value) -> String {
         return format!("the cluster has {to} shards already");
     }
     if !growth["move"].is_null() {
-        return format!("the move from {from} to {to} shards is in progress");
+        return format!("resharding from {from} to {to} shards is in progress");
     }
     let size = |bytes: &Value| bytes.as_u64().map(|bytes| ByteSize::b(bytes).to_string());
     let mut table = Table::new(&["NAME", "NEW REPLICAS", "DISK NEEDED", "DISK FREE", "MEMORY NEEDED", "MEMORY MAX"]);
@@ -167,7 +167,7 @@ fn render_plan(growth: &Value) -> String {
         cells.extend(sizes.map(|field| size(&member[field]).unwrap_or_else(|| absent.into())));
         table.row(cells);
     }
-    format!("{}the cluster can move from {from} to {to} shards; nothing was changed", table.render())
+    format!("{}the cluster can reshard from {from} to {to} shards; nothing was changed", table.render())
 }
 
 #[cfg(test)]
@@ -184,7 +184,7 @@ mod tests {
         assert_eq!(growth(12, json!({"shards": 24}), Value::Null), Ok(true));
         for (ended, reason) in [
             (growth(6, Value::Null, json!("a replica is barred")), "a replica is barred"),
-            (growth(6, json!({"shards": 18}), Value::Null), "another move"),
+            (growth(6, json!({"shards": 18}), Value::Null), "another resharding"),
         ] {
             assert!(matches!(&ended, Err(Failure::Operation(text)) if text.contains(reason)), "{ended:?}");
         }

@@ -238,7 +238,7 @@ fn render_status(status: &Value) -> String {
         ("clock", render_clock(&status["clock_ahead_ms"])),
         ("disk", if status["disk_full"] == true { "FULL: no writes" } else { "ok" }.into()),
         ("hold", hold::render_status(&status["hold"])),
-        ("move", grow::render_status(&status["growing_to"])),
+        ("resharding", grow::render_status(&status["growing_to"])),
         ("last good backup", upkeep::render_backups(status)),
         ("certificates", upkeep::render_certificates(status)),
     ];

@@ -1,5 +1,5 @@
 //! A consumer of the feed. It follows every part during the faults, and asks another node for each page.
-//! After a move to more shards, it starts over with a snapshot.
+//! After a resharding, it starts over with a snapshot.
 
 use crate::{
     check::feed::{Item, Part, Readings},
@@ -34,7 +34,7 @@ pub struct Follower {
 pub struct Consumer {
     urls: Vec<String>,
     nodes: Vec<Node>,
-    /// The parts that were read before each move to more shards.
+    /// The parts that were read before each resharding.
     earlier: Vec<Vec<Part>>,
     readers: Vec<Reader>,
 }
@@ -49,7 +49,7 @@ struct Reader {
     part: Part,
     /// The part's failure is `feed-reset`.
     is_reset: bool,
-    /// The cluster has grown. A node that has not learned of it yet may not know the part.
+    /// The cluster was resharded. A node that has not learned of it yet may not know the part.
     is_after_move: bool,
 }
 
@@ -101,7 +101,7 @@ impl Consumer {
             let readers: Vec<_> = self.readers.iter_mut().map(Reader::follow).collect();
             let reading = async move {
                 join_all(readers).await;
-                // All readers have failed. A move may be the reason.
+                // All readers have failed. A resharding may be the reason.
                 std::future::pending::<usize>().await
             };
             let parts = tokio::select! {
@@ -114,7 +114,7 @@ impl Consumer {
         Ok(self)
     }
 
-    /// Begins with a snapshot of each new part. The move explains a `feed-reset` of the old ones.
+    /// Begins with a snapshot of each new part. The resharding explains a `feed-reset` of the old ones.
     fn start_over(&mut self, parts: usize) -> Result<(), String> {
         let old = std::mem::replace(&mut self.readers, Reader::of_all(&self.urls, parts, true)?);
         let read = |reader: Reader| if reader.is_reset { Part { failure: None, ..reader.part } } else { reader.part };

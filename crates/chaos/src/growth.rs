@@ -1,28 +1,28 @@
-//! The moves to more shards that a plan asks for.
+//! The reshardings that a plan asks for.
 
 use crate::layouts::SHARDS_MAX;
 use serde::Deserialize;
 use std::{fmt, time::Duration};
 
-/// A move to more shards. It is `[[grow]]` in a plan file.
+/// A resharding. It is `[[grow]]` in a plan file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Move {
-    /// The move begins at this time, or when the previous one is complete.
+    /// The resharding begins at this time, or when the previous one is complete.
     #[serde(with = "humantime_serde")]
     pub at: Duration,
-    /// The number of shards after the move.
+    /// The number of shards after the resharding.
     pub shards: u16,
 }
 
 impl fmt::Display for Move {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "grow to {} shards", self.shards)
+        write!(f, "reshard to {} shards", self.shards)
     }
 }
 
-/// Checks that a cluster with `shards` shards can make these moves in their order. Returns its last number of shards.
+/// Checks that a cluster with `shards` shards can make these reshardings in order. Returns its last number of shards.
 pub(crate) fn last_shards(mut shards: u16, moves: &[Move]) -> Result<u16, String> {
     if !(1..=SHARDS_MAX).contains(&shards) {
         return Err(format!("`shards` = {shards}: between 1 and {SHARDS_MAX}"));
@@ -31,7 +31,7 @@ pub(crate) fn last_shards(mut shards: u16, moves: &[Move]) -> Result<u16, String
         if next.shards <= shards || next.shards > SHARDS_MAX || next.shards.next_multiple_of(shards) != next.shards {
             let wanted = next.shards;
             return Err(format!(
-                "move {number}: `shards` = {wanted}: a higher multiple of {shards}, up to {SHARDS_MAX}"
+                "resharding {number}: `shards` = {wanted}: a higher multiple of {shards}, up to {SHARDS_MAX}"
             ));
         }
         shards = next.shards;
@@ -39,7 +39,7 @@ pub(crate) fn last_shards(mut shards: u16, moves: &[Move]) -> Result<u16, String
     Ok(shards)
 }
 
-/// Checks that the moves are listed by their times, and that each begins during the run.
+/// Checks that the reshardings are listed by their times, and that each begins during the run.
 pub(crate) fn check_times(moves: &[Move], duration: Duration) -> Result<(), String> {
     if !moves.is_sorted_by_key(|one| one.at) {
         return Err("list the tables `[[grow]]` in the order of their times".into());

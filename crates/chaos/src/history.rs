@@ -84,7 +84,7 @@ pub struct NodeSample {
     /// Its number in the cluster, once it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<u64>,
-    /// Shards that the node claims to own, each with its term. Each move to more shards that the samples have shown
+    /// Shards that the node claims to own, each with its term. Each resharding that the samples have shown
     /// adds 1,024 to the numbers of the shards.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub owns: Vec<(u64, u64)>,

@@ -1,4 +1,4 @@
-//! Tells the layouts of a cluster apart. A *layout* is one complete set of shards, and each move to more shards creates
+//! Tells the layouts of a cluster apart. A *layout* is one complete set of shards, and each resharding creates
 //! one. Its shards have the numbers of earlier ones, but their terms, log indexes and hashes begin again.
 
 use crate::{cluster::list, history::Request, load::transport::Node};
@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 /// The most shards of a layout. The number of a group is its shard's, plus this for each earlier layout.
 pub const SHARDS_MAX: u16 = 1024;
-/// The highest number of a layout. A cancelled move also uses one.
+/// The highest number of a layout. A cancelled resharding also uses one.
 pub const LAYOUT_MAX: u16 = 24;
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 

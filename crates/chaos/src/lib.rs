@@ -17,7 +17,7 @@
 //! | `faults` | the execution of each fault, from its start until the cluster has recovered |
 //! | `suspended_clock` | a monotonic clock that stands still while its process is stopped |
 //! | `load`, `history`, `check`, `verdict` | the client load, its recorded history, and the checks of that history |
-//! | `growth`, `layouts` | the planned moves to more shards, and the sets of shards before and after them |
+//! | `growth`, `layouts` | the planned reshardings, and the sets of shards before and after them |
 //! | `rollout` | the planned deploys of a second build |
 //! | `feed` | a consumer that follows the feed of changes through the faults |
 //! | `work` | a light load of tasks, workflows and documents |

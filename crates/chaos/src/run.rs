@@ -52,7 +52,7 @@ pub struct Extras {
     pub combined: Vec<Combination>,
     /// The program that the nodes run. By default it is this one.
     pub binary: Option<PathBuf>,
-    /// The cluster makes these moves to more shards in order, while the faults go on.
+    /// The cluster makes these reshardings in order, while the faults go on.
     pub moves: Vec<Move>,
     /// These floods of requests run in order, beside the faults of the plan.
     pub overloads: Vec<Overload>,
@@ -102,7 +102,7 @@ pub async fn run_with(settings: Settings, extras: Extras) -> Result<(Report, His
     verdicts.extend(outcome.moves.verdict);
     let writes = timeline::acknowledged_writes(&history);
     let mut records = Vec::new();
-    // Overloads and moves overlap with other faults, so the beginning of one does not end the gap of the other.
+    // Overloads and reshardings overlap with other faults, so the start of one does not end the gap of the other.
     for mut group in [outcome.records, outcome.overloaded.records, outcome.moves.records] {
         report::measure_gaps(&mut group, &writes);
         records.append(&mut group);

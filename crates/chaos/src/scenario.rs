@@ -1,11 +1,10 @@
-//! A plan together with its combined faults, its overloads, its moves to more shards, its deploys and the user's
-//! commands.
+//! A plan together with its combined faults, its overloads, its reshardings, its deploys and the user's commands.
 //!
 //! ```text
 //! the plan's faults, at their times ─▶ the combined faults, one after the other
 //! beside the plan's faults: the overloads, one after the other, and the kills of the worker
 //! between the plan's faults: the deploys of the next build
-//! meanwhile: the moves, one after the other
+//! meanwhile: the reshardings, one after the other
 //! ```
 //!
 //! A combined fault takes as long as its phase and its recovery, so the load may last longer than the plan's duration.
@@ -47,7 +46,7 @@ pub struct Scenario {
     pub rollout: Option<Rollout>,
 }
 
-/// Like [`Wanted`], with combined faults, overloads, moves and commands.
+/// Like [`Wanted`], with combined faults, overloads, reshardings and commands.
 #[derive(Debug, Clone, Default, PartialEq)]
 #[non_exhaustive]
 pub struct WantedScenario {

@@ -10,6 +10,9 @@
 //! An app makes an entity type erasable with a [`Kind`]. The erasure stores the keys of a batch before a job changes
 //! them, so a repeated job finds them again, also if they have left the customer's list.
 //!
+//! A search by e-mail address does not go on to the other orders of the customers that it finds. Several people can
+//! share an id such as `guest`, and an erasure cannot be undone.
+//!
 //! An erasure is never deleted. It keeps the customer's id and the e-mail address only until the search has ended.
 //! docs/operate/erasure.md says what an erasure does not reach.
 

@@ -75,6 +75,10 @@ pub async fn records(
 /// Orders and payments are redacted: their amounts stay. All other entities are deleted. An order that is in progress is
 /// redacted when it has settled, and one with units left to ship when they have left. A dry run lists the named entities,
 /// and up to 1,000 of the person's with their payments.
+///
+/// A named entity that does not exist is skipped. The dead letters of the entities are discarded, except for those of
+/// the shop that contain only ids. An `Idempotency-Key` names its erasure for ever, so a repeated request never erases
+/// a second time.
 #[utoipa::path(
     post, operation_id = "create_erasure", path = "/admin/v1/erasures", tag = "administration",
     params(KeyHeader),

@@ -39,11 +39,13 @@ pub struct ErasureView {
     /// `null` until it is done, like the next two.
     #[schema(format = DateTime)]
     done_at: Option<String>,
-    /// The time from which no file of a running node has the data.
+    /// The time from which no file of a running node has the data: `shard.idempotency_retention` plus
+    /// `storage.purge_after` after `done_at`.
     #[schema(format = DateTime)]
     gone_from_disks_by: Option<String>,
     /// The time from which no backup in `backup.to` has the data, if backups go on. `null` while scheduled backups
-    /// fail, or while the store has a file that cannot be read or deleted.
+    /// fail, or while the store has a file that cannot be read or deleted. It is `shard.idempotency_retention` plus
+    /// `backup.keep` plus `backup.every` after `done_at`.
     #[schema(format = DateTime)]
     gone_from_backups_by: Option<String>,
 }

@@ -1,4 +1,6 @@
 //! The tables and views of the copy. Their names have no schema, because each transaction sets its `search_path`.
+//!
+//! The tables hold the API's JSON, and views turn it into columns. So a new field needs no migration.
 
 use std::collections::BTreeSet;
 

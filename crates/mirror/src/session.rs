@@ -63,7 +63,7 @@ pub(crate) async fn follow(
 }
 
 /// Fails if the feed has got other parts since the session began. The cursor `snapshot` gets no 410, so the readers do
-/// not notice a move to more shards that ends before their first pages. They notice every later one.
+/// not notice a resharding that ends before their first pages. They notice every later one.
 async fn check_parts(options: &Options, expected: usize) -> Result<(), Setback> {
     let parts = Feed::new(&options.nodes, 0)?.describe().await?.parts.len();
     if parts == expected { Ok(()) } else { Err(Setback::Gone(format!("the feed now has {parts} parts"))) }

@@ -1,4 +1,4 @@
-//! Sends the requests about a move to any member that answers.
+//! Sends the requests about a resharding to any member that answers.
 
 use crate::cli::{
     Failure,
@@ -37,13 +37,8 @@ impl Members {
         Ok(Self { clients, first: 0, has_refused: false })
     }
 
-    /// Asks the members in turn until one accepts or refuses the request, for at most about `patience`.
-    pub async fn request(
-        &mut self,
-        method: Method,
-        body: Option<&Value>,
-        patience: Duration,
-    ) -> Result<Value, Failure> {
+    /// Asks the members in turn until one accepts or refuses the request, for at most about `timeout`.
+    pub async fn request(&mut self, method: Method, body: Option<&Value>, timeout: Duration) -> Result<Value, Failure> {
         let began = Instant::now();
         let mut last = Failure::unavailable("no member answers");
         let is_write = method != Method::GET && body.is_none_or(|body| body["dry_run"] != true);
@@ -65,7 +60,7 @@ impl Members {
                     _ => {}
                 }
             }
-            if began.elapsed() >= patience {
+            if began.elapsed() >= timeout {
                 if attempts.is_unknown() {
                     return Err(write::unknown(&last.to_string(), REPEAT));
                 }

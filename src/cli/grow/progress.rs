@@ -1,4 +1,4 @@
-//! Shows the progress of a move on stderr.
+//! Shows the progress of a resharding on stderr.
 
 use crate::cli::{
     operator::{list, text},

@@ -118,7 +118,7 @@ fn body(args: &Erase) -> String {
     for (name, items) in lists.into_iter().filter(|(_, items)| !items.is_empty()) {
         body[name] = Value::Array(items);
     }
-    // A node of an earlier release does not know this field.
+    // Sent only if it is given, because an older node refuses a field that it does not know.
     if let Some(email) = &args.email {
         body["email"] = json!(email);
     }

@@ -23,7 +23,7 @@ pub(super) struct Mirror {
     /// Schema for the tables and views
     #[arg(long, default_value = "quorate", value_name = "NAME")]
     schema: String,
-    /// Also keep the events, in the table `events`
+    /// Also keep the events, in the table `events`; every later mirror maintains that table until you drop it
     #[arg(long)]
     events: bool,
     /// Load everything again; queries see the old copy until the new one is complete
@@ -32,7 +32,7 @@ pub(super) struct Mirror {
     /// End when the copy has caught up
     #[arg(long)]
     once: bool,
-    /// How long --once waits for PostgreSQL or a cluster that is down
+    /// How long --once waits for PostgreSQL or a cluster that is down, before it exits with 3
     #[arg(long, default_value = "30s", value_parser = crate::cli::args::duration, value_name = "DURATION", requires = "once")]
     wait: Duration,
     #[command(flatten)]

@@ -48,7 +48,7 @@ impl Change {
         change.plan.add_nodes(&args.nodes, &of_nodes)?;
         change.predecessor = predecessor.map(|old| old.pass_on(&mut change.plan));
         if cfg!(feature = "shop") && change.is_first() {
-            // A predecessor without the key is from a release whose default was the sandbox.
+            // Directories of old releases lack the key, and their clusters use the sandbox.
             let kind = if change.predecessor.is_some() { "sandbox" } else { "none" };
             change.plan.settings.entry("gateway.kind".into()).or_insert_with(|| kind.into());
         }

@@ -105,7 +105,7 @@ fn write_node_list(
     let text = template(&change.plan);
     let beside = format!("{name}.new");
     let found = dir.read(name).unwrap_or_default();
-    // The release that introduced the command did not write this option.
+    // Files of old releases lack this option, and do not count as edited for that.
     let is_for = |plan| template(plan).replace(OPTIONAL_ADDRESSES, "") == found.replace(OPTIONAL_ADDRESSES, "");
     if !dir.has(name) || is_for(&change.before) || is_for(&change.plan) {
         dir.replace(name, &text, PUBLIC)?;

@@ -89,7 +89,7 @@ pub(super) fn judge(said: &[Said]) -> (Outcome, String) {
         return match said {
             [] => (Outcome::Undecided, "no node answered".into()),
             _ if said.iter().any(|s| s.word == Word::Forgotten) => {
-                (Outcome::Forgotten, "the cluster has moved to more shards since".into())
+                (Outcome::Forgotten, "the cluster has been resharded since".into())
             }
             _ => (Outcome::Contradicted, "there is no such shard".into()),
         };

@@ -1,7 +1,7 @@
 //! The feed skips nothing. A consumer that followed it through the faults has every version that a client has seen, in
 //! order and once, and ends with the states of the API. It has read the same as one that began afterwards.
 //!
-//! A move to more shards deletes the unread changes. The consumer's next snapshot stands for them, and for no others.
+//! Resharding deletes the unread changes. The consumer's next snapshot stands for them, and for no others.
 
 use super::observe::Observed;
 use crate::{
@@ -19,7 +19,7 @@ pub const INVARIANT: &str = "feed-complete";
 /// All that the consumer has read.
 #[derive(Debug)]
 pub struct Readings {
-    /// The parts before each move to more shards, oldest first.
+    /// The parts before each resharding, oldest first.
     pub earlier: Vec<Vec<Part>>,
     /// Each of the last parts was read twice: during the faults and until after the entities, and then again.
     pub last: Vec<(Part, Part)>,
@@ -49,7 +49,7 @@ pub struct Item {
 #[derive(Default)]
 struct Versions<'a> {
     read: HashSet<(&'a str, u64)>,
-    /// Those between the last change before a move and the snapshot after it.
+    /// Those between the last change before a resharding and the snapshot after it.
     in_snapshots: HashMap<&'a str, Vec<RangeInclusive<u64>>>,
     /// The versions of the last change and of the last state.
     latest: HashMap<&'a str, (u64, u64)>,
@@ -96,7 +96,8 @@ impl<'a> Versions<'a> {
     fn add(&mut self, verdict: &mut Verdict, part: &'a Part) {
         for (path, version) in &part.snapshot {
             let (before, _) = self.latest.get(path.as_str()).copied().unwrap_or_default();
-            let detail = || format!("{path} had version {before}, but has {version} in the snapshot after a move");
+            let detail =
+                || format!("{path} had version {before}, but has {version} in the snapshot after a resharding");
             verdict.expect(*version >= before, detail, Vec::new);
             self.in_snapshots.entry(path).or_default().push(before + 1..=*version);
         }
@@ -199,8 +200,8 @@ mod tests {
         };
         assert_eq!(moved(&[(1, 1)], 3), "");
         assert!(moved(&[(1, 1)], 1).contains("which the feed lacks"), "a change after the snapshot");
-        assert!(moved(&[(1, 1), (3, 3)], 3).contains("which the feed lacks"), "a change before the move");
-        assert!(moved(&[(1, 1), (2, 2)], 1).contains("in the snapshot after a move"));
+        assert!(moved(&[(1, 1), (3, 3)], 3).contains("which the feed lacks"), "a change before the resharding");
+        assert!(moved(&[(1, 1), (2, 2)], 1).contains("in the snapshot after a resharding"));
     }
 
     #[test]

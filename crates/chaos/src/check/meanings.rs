@@ -17,7 +17,7 @@ pub fn of(invariant: &str) -> Option<&'static str> {
         "one-owner-per-term" => "No two nodes owned one shard in the same Raft term.",
         "memory-bounded" => "No node used more than 768 MiB of memory.",
         "no-replica-repaired" => "No copy of a shard was found to be wrong, or had to be replaced for that reason.",
-        "moves-complete" => "Each planned move to more shards was complete in time.",
+        "moves-complete" => "Each planned resharding was complete in time.",
         "rollout-completes" => "One node ran the next build and went back, and then every node started with it.",
         "overload-responses-true" => "Each served request of an overload took effect, and no refused one did.",
         "acknowledged-writes-kept" => "Every node shows every write that was acknowledged.",

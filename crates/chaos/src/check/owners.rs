@@ -4,7 +4,7 @@
 //! acknowledged writes in one term, or one did so after it was deposed. Then there would be different entries at one
 //! index, or terms that decrease along the log. Many writes share one entry.
 //!
-//! After a move to more shards, the first number of a receipt is that of a new group. No old group may acknowledge a
+//! After a resharding, the first number of a receipt is that of a new group. No old group may acknowledge a
 //! write that was sent after a new group had acknowledged one.
 
 use crate::{history::History, layouts, verdict::Verdict};

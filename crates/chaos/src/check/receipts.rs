@@ -1,7 +1,7 @@
 //! Every acknowledged write with a receipt is in the log at the position that the receipt names. A majority of the
 //! shard's replicas confirms it, and none contradicts it.
 //!
-//! A move to more shards deletes the old logs. So the nodes may forget a receipt if the cluster has a later layout.
+//! Resharding deletes the old logs. So the nodes may forget a receipt if the cluster has a later layout.
 
 use super::observe::{Observed, Said};
 use crate::{history::History, layouts, verdict::Verdict};
@@ -42,7 +42,7 @@ pub fn judge(history: &History, seen: &Observed) -> Verdict {
     verdict
 }
 
-/// True if a node says that a move to more shards has closed the receipt's shard.
+/// True if a node says that a resharding has closed the receipt's shard.
 pub(super) fn is_of_closed_shard(said: &Said) -> bool {
     matches!(said, Said::Value(value) if value["verdict"] == "forgotten") && !names_replicas(said)
 }
@@ -59,7 +59,7 @@ fn latest_layout(seen: &Observed) -> u16 {
 
 enum Weight {
     Proven,
-    /// The cluster has grown, and has closed the shard. The other checks look for the write in the new shards.
+    /// The cluster was resharded, and has closed the shard. The other checks look for the write in the new shards.
     Moved,
     /// The entry is so old that too few replicas can still confirm it.
     Forgotten,

@@ -1,4 +1,4 @@
-//! Grows the cluster while the faults go on. A move that the cluster refuses or cancels is begun again.
+//! Reshards the cluster while the faults go on. A resharding that the cluster refuses or cancels is begun again.
 
 use super::injector::Injector;
 use crate::{cluster::Node, faults::Times, growth::Move, report::FaultRecord, verdict::Verdict};
@@ -7,33 +7,33 @@ use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
 const INVARIANT: &str = "moves-complete";
-const EXPECTATION: &str = "the move is complete once the faults have ended";
+const EXPECTATION: &str = "the resharding is complete once the faults have ended";
 const PATH: &str = "/admin/v1/growth";
 const POLL: Duration = Duration::from_millis(250);
-/// Longer than a node waits for the other members when it checks a move.
+/// Longer than a node waits for the other members when it checks a resharding.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(15);
 /// The longest time that a cluster waits between two attempts to switch.
 const ATTEMPT_PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// The verdict on the moves of a run, and a record of each.
+/// The verdict on the reshardings of a run, and a record of each.
 pub(super) struct Moves {
-    /// `None` if the run has no moves.
+    /// `None` if the run has no reshardings.
     pub verdict: Option<Verdict>,
     pub records: Vec<FaultRecord>,
 }
 
-/// The course of one move, as far as the nodes have shown it.
+/// The course of one resharding, as far as the nodes have shown it.
 #[derive(Default)]
 struct Course {
     times: Times,
     is_under_way: bool,
     refusals: u32,
     cancellations: u32,
-    /// The latest reason why the move is not complete.
+    /// The latest reason why the resharding is not complete.
     obstacle: String,
 }
 
-/// Makes the moves in their order. Their time is limited only after `healed`.
+/// Makes the reshardings in their order. Their time is limited only after `healed`.
 pub(super) async fn run(injector: &Injector, moves: &[Move], healed: &CancellationToken) -> Moves {
     let Injector { testbed, started, .. } = injector;
     let within = testbed.settings.plan.recover_within + ATTEMPT_PAUSE_MAX;
@@ -97,7 +97,7 @@ async fn complete(injector: &Injector, planned: Move, course: &mut Course) {
 }
 
 impl Course {
-    /// Asks for the move. Without an answer it may have begun, which the next look at the cluster shows.
+    /// Asks for the resharding. Without an answer it may have begun, which the next look at the cluster shows.
     async fn begin(&mut self, node: &Node, shards: u16) {
         self.times.begun.get_or_insert_with(Instant::now);
         let client = node.client().with_timeout(BEGIN_TIMEOUT);

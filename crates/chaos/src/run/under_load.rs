@@ -1,4 +1,4 @@
-//! The part of a run in which the load goes on: all kinds of faults, the moves, and the timeline.
+//! The part of a run in which the load goes on: all kinds of faults, the reshardings, and the timeline.
 
 use super::{
     Error, Extras, combined,
@@ -39,7 +39,7 @@ pub(super) struct Outcome {
 }
 
 /// Carries out the faults after `warm_up`, and watches everything else. Ends after the planned time, when the
-/// cluster has recovered from every fault, and has made its moves.
+/// cluster has recovered from every fault, and has made its reshardings.
 pub(super) async fn run(
     testbed: &Arc<Testbed>,
     extras: &Extras,

@@ -75,7 +75,7 @@ fn plan_begins_with_its_shards_and_aims_at_those_of_its_last_move() {
     let scenario = WantedScenario::default().or(file).decide(1).expect("a scenario");
     let moves: Vec<u16> = scenario.moves.iter().map(|one| one.shards).collect();
     assert_eq!((scenario.plan.shards, moves), (3, vec![9, 18]));
-    assert!(scenario.render().contains("grow to 18 shards"), "{}", scenario.render());
+    assert!(scenario.render().contains("reshard to 18 shards"), "{}", scenario.render());
     assert!(read(fault).expect_err("no move").contains("the shards are 0 to 15"));
 }
 
@@ -83,9 +83,9 @@ fn plan_begins_with_its_shards_and_aims_at_those_of_its_last_move() {
 fn invalid_move_is_refused_with_the_fix() {
     let cases = [
         ("shards = 0".to_owned(), "`shards` = 0: between 1 and 1024"),
-        (grow("5s", 16), "move 1: `shards` = 16: a higher multiple of 16"),
+        (grow("5s", 16), "resharding 1: `shards` = 16: a higher multiple of 16"),
         (grow("5s", 2048), "up to 1024"),
-        (grow("5s", 32) + &grow("6s", 48), "move 2: `shards` = 48: a higher multiple of 32"),
+        (grow("5s", 32) + &grow("6s", 48), "resharding 2: `shards` = 48: a higher multiple of 32"),
         (grow("6s", 32) + &grow("5s", 64), "in the order of their times"),
         (grow("60s", 32), "after the run"),
     ];

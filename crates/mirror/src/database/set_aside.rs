@@ -1,4 +1,5 @@
 //! Writes around the rows that PostgreSQL refuses, for example because of a user's index, constraint or trigger.
+//! The refused transaction is repeated with savepoints, and its batch is halved until the refused rows are found.
 //!
 //! The earlier version of a refused row is removed, because the change may be an erasure. The table `_set_aside` names
 //! the row and the reason. It never has the row's data, so no erasure has to reach it.

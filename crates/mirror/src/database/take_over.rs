@@ -1,4 +1,7 @@
 //! The first transaction of a session: it fences other mirrors, creates what is missing, and reads the cursors.
+//!
+//! The fence is a counter in the database. A session's advisory lock would stay with a mirror that is frozen, and does
+//! not work through a connection pool.
 
 use super::{Database, begin, upgrade};
 use crate::{

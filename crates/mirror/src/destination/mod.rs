@@ -5,6 +5,15 @@
 //! ```
 //!
 //! The driver gets a stream that is already open and encrypted, because it knows only a part of libpq's settings.
+//! It also hides its socket, which `requirepeer` and `require_auth` need. Linking libpq would make the program depend
+//! on that library and on OpenSSL.
+//!
+//! Small differences from libpq, beyond those in the manual:
+//! - Among several hosts, standbys are skipped, and the next host is tried after a refused login.
+//! - Without a host, the socket is in `/var/run/postgresql`, or in `/tmp` if that directory does not exist.
+//! - `requirepeer` knows only the users in `/etc/passwd`.
+//! - Without `connect_timeout`, a connection may take 5 s, and 30 s together with the login.
+//! - Keepalives go out every 10 s by default. On Linux, a connection ends after 30 s without an acknowledgement.
 
 mod hosts;
 mod login;

@@ -24,7 +24,7 @@ pub(super) fn bad(reason: &str) -> Error {
 }
 
 fn url(text: &str) -> Result<Parameters, Error> {
-    // libpq ends the credentials at a slash. Earlier releases took a slash in a password, so that keeps working.
+    // libpq ends the credentials at a slash. The mirror also accepts a slash in a password.
     let are_credentials = |before: &str| !before.contains('/') || (before.contains(':') && !before.contains('?'));
     let (credentials, rest) = text.split_once('@').filter(|(before, _)| are_credentials(before)).unwrap_or(("", text));
     let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));

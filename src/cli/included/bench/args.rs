@@ -45,7 +45,7 @@ The connections are spread over all nodes. The stock is created first. If the no
 share its cores with the client, so compare only results from the same machine.
   quorate bench                              complete orders for 10 s
   quorate bench --workload place --concurrency 256 --duration 30s
-  quorate bench --arrivals 500:5s,5000:20s,500:5s --concurrency 9000    a rush between two calm periods
+  quorate bench --arrivals 500:5s,5000:20s,500:5s --concurrency 9000    an overload between two calm periods
   quorate bench --json result.json           save the results and the options
   quorate bench --receipts r.jsonl && quorate verify r.jsonl")]
 pub(in crate::cli::included) struct Bench {

@@ -97,7 +97,7 @@ mod tests {
     fn installation_lasts_from_its_log_line_until_the_replica_has_a_later_state() {
         let begun = begun("INFO sending a snapshot group=1 to=2\nINFO installing a snapshot group=3 chunks=1\n");
         assert_eq!(begun, [3]);
-        assert_eq!(super::begun("INFO installing a snapshot group=1027"), [3], "after a move to more shards");
+        assert_eq!(super::begun("INFO installing a snapshot group=1027"), [3], "after a resharding");
         let watch = Watch { log_offset: 0, firsts: [(1, 30), (3, 30)].into() };
         assert!(watch.is_any_old(&begun, &[(1, 50), (3, 28)].into()));
         assert!(!watch.is_any_old(&begun, &[(1, 10), (3, 29)].into()));

@@ -1,6 +1,17 @@
 //! TLS to PostgreSQL, with the modes and the files of libpq.
 //!
 //! The files are read for each connection, so that certificates can be renewed while the mirror runs.
+//!
+//! Differences from libpq:
+//! - A missing or unusable file in `sslrootcert`, `sslcrl` or `sslcrldir` is an error. So is a revocation list without
+//!   a certificate authority.
+//! - If `verify-ca` or `verify-full` finds no file with an authority, it behaves as with `sslrootcert=system`.
+//! - An intermediate authority in `sslrootcert` is trusted even if the file lacks its root. If the file has the root,
+//!   the root's expiry and name constraints apply.
+//! - The basic constraints and key usages of a root are ignored, and so are the server's `keyUsage` and `nsCertType`.
+//! - A checked certificate needs X.509 version 3, and must not be an authority. A revocation list needs version 2.
+//! - With `sslmode=prefer` and `sslrootcert`, a failed handshake is not followed by a connection without TLS.
+//! - TLS before 1.2, RSA keys below 2,048 bits and signatures with SHA-1 are refused.
 
 mod files;
 mod identity;
