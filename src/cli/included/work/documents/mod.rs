@@ -56,7 +56,8 @@ enum Command {
   mongoexport --db shop --collection users | quorate documents import users -
   quorate documents import products products.json --id-field sku
 A document replaces the one with the same id, so you can run an interrupted import again.
-Bad lines are named and left out. The exit code is then 1.")]
+Bad lines are named and left out. The exit code is then 1.
+With --json, the summary has `imported`, `created`, `replaced`, `bad_lines`, and the first 100 `errors`.")]
 struct Import {
     /// The collection that gets the documents
     collection: String,
