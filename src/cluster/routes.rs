@@ -109,8 +109,8 @@ impl Cluster {
         self.http_router_with(&[RouteGroup::App, RouteGroup::Probes, RouteGroup::Docs])
     }
 
-    /// The routes of these groups, for mounting in your own app. Without `http.tokens`, administration answers only
-    /// requests from this machine. To recognise them, it needs an app that is served with
+    /// The routes of these groups, for mounting in your own app. Without `http.tokens`, the routes with data answer
+    /// only requests from this machine. To recognise those, they need an app that is served with
     /// `into_make_service_with_connect_info::<SocketAddr>()`.
     ///
     /// ```

@@ -3,11 +3,12 @@
 use axum::{
     Router,
     body::{Body, to_bytes},
+    extract::ConnectInfo,
     http::Request,
 };
 use bytes::Bytes;
 use serde::{Deserialize, de::DeserializeOwned};
-use std::ops::Range;
+use std::{net::SocketAddr, ops::Range};
 use tower::ServiceExt;
 
 const DOCUMENT: &str = r#"{"name":"Ada","email":"ada@example.com","plan":"team","seats":12,"tags":["new","paid"]}"#;
@@ -124,6 +125,7 @@ impl Client {
 
     async fn send(&self, method: &str, path: &str, headers: &[(&str, &str)], body: impl Into<Body>) -> Bytes {
         let request = Request::builder().method(method).uri(path).header("content-type", "application/json");
+        let request = request.extension(ConnectInfo(SocketAddr::from(([127, 0, 0, 1], 1024))));
         let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
         let Ok(response) = self.router.clone().oneshot(request.body(body.into()).expect("a valid request")).await;
         let status = response.status();

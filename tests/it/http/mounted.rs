@@ -110,3 +110,19 @@ async fn an_app_serves_the_network_only_with_tokens_or_if_it_is_open() {
     let listener = tokio::net::TcpListener::bind("0.0.0.0:0").await.expect("a port");
     assert!(matches!(cluster.serve_on(listener, Router::new()).await, Err(ServeError::Exposed(_))));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_on_disk_gives_no_data_to_a_client_of_unknown_origin() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let shop = Shop::start_on(Cluster::single_node(dir.path()).app(quorate::shop::Shop::new()), 1).await;
+    let app = shop.cluster.http_router();
+    for uri in ["/v1/orders", "http://localhost/v1/orders"] {
+        let (status, problem) = ask(&app, "GET", uri).await;
+        assert_eq!((status, code(&problem).as_str()), (403, "local-only"), "{uri}");
+        assert!(problem.contains("into_make_service_with_connect_info"), "{problem}");
+    }
+    assert_eq!(ask(&app, "GET", "/readyz").await.0, 200);
+    let local = app.layer(Extension(ConnectInfo(SocketAddr::from(([127, 0, 0, 1], 1024)))));
+    assert_eq!(ask(&local, "GET", "/v1/orders").await.0, 200);
+    shop.stop().await;
+}

@@ -6,13 +6,16 @@
 //! The node's start refuses an open node, and the loading of its configuration does not: a program may add its tokens
 //! in between, and `config show` must work.
 
-use super::access::{self, Access};
+use super::{
+    access::{self, Access},
+    local,
+};
 use crate::{
     api::problem::{Code, Problem},
     options::Options,
 };
 use axum::{
-    extract::{ConnectInfo, Request},
+    extract::{ConnectInfo, Request, connect_info::MockConnectInfo},
     http::{header, uri::Authority},
 };
 use quorate_runtime::config::{Node, split_address};
@@ -22,11 +25,14 @@ use std::net::{IpAddr, SocketAddr};
 /// The host names to which a node without tokens answers, besides `localhost` and IP addresses.
 pub(crate) struct Closed {
     names: Vec<String>,
+    /// Any client can send `Host: localhost`. So only a node in memory, which tests call without a connection, serves
+    /// a request whose origin the app's server has not named.
+    needs_peer: bool,
 }
 
 impl Closed {
     /// `None` if tokens decide about access, or if the operator has opened the node.
-    pub fn of(options: &Options, node: Option<&Node>) -> Option<Self> {
+    pub fn of(options: &Options, node: Option<&Node>, is_on_disk: bool) -> Option<Self> {
         if !options.is_closed() {
             return None;
         }
@@ -36,7 +42,7 @@ impl Closed {
             names.extend(addresses.into_iter().filter_map(split_address).map(|(host, _)| bare(host).to_owned()));
             names.push(node.name.clone());
         }
-        Some(Self { names })
+        Some(Self { names, needs_peer: is_on_disk })
     }
 
     /// The reason to refuse a request. Routes that need no token have no data, so everybody may use them.
@@ -50,7 +56,10 @@ impl Closed {
     }
 
     fn objection(&self, request: &Request) -> Option<Problem> {
-        let peer = request.extensions().get::<ConnectInfo<SocketAddr>>().map(|ConnectInfo(peer)| peer.ip());
+        let peer = peer_of(request);
+        if peer.is_none() && self.needs_peer {
+            return Some(Problem::new(Code::LocalOnly, local::UNKNOWN_PEER));
+        }
         if let Some(peer) = peer
             && !peer.to_canonical().is_loopback()
         {
@@ -84,6 +93,13 @@ impl Closed {
     }
 }
 
+/// The client's address, as axum's extractor `ConnectInfo` finds it.
+fn peer_of(request: &Request) -> Option<IpAddr> {
+    let extensions = request.extensions();
+    let real = extensions.get::<ConnectInfo<SocketAddr>>().map(|peer| peer.0.ip());
+    real.or_else(|| extensions.get::<MockConnectInfo<SocketAddr>>().map(|peer| peer.0.ip()))
+}
+
 /// A host without the brackets of an IPv6 address, and without the last dot of a full name.
 fn bare(host: &str) -> &str {
     host.trim_start_matches('[').trim_end_matches([']', '.'])
@@ -104,7 +120,7 @@ mod tests {
         }
         let options = Options { hosts: vec!["shop.example".into()], ..Options::default() };
         let node = Node { name: "n1".into(), advertise: Some("n1.example:7101".into()), ..Node::default() };
-        Closed::of(&options, Some(&node)).expect("it is closed").refusal(&request).map(|problem| problem.code)
+        Closed::of(&options, Some(&node), false).expect("it is closed").refusal(&request).map(|problem| problem.code)
     }
 
     #[test]
@@ -140,7 +156,7 @@ mod tests {
     #[test]
     fn tokens_or_the_operator_open_a_node() {
         let tokens = vec![TokenOptions::new("ops", Role::Admin, "a-token-of-an-operator")];
-        assert!(Closed::of(&Options { tokens, ..Options::default() }, None).is_none());
-        assert!(Closed::of(&Options { open: true, ..Options::default() }, None).is_none());
+        assert!(Closed::of(&Options { tokens, ..Options::default() }, None, true).is_none());
+        assert!(Closed::of(&Options { open: true, ..Options::default() }, None, true).is_none());
     }
 }

@@ -16,6 +16,9 @@ use std::net::{IpAddr, SocketAddr};
 /// A header that proxies add to the requests that they forward.
 const X_FORWARDED_FOR: &str = "x-forwarded-for";
 
+pub(super) const UNKNOWN_PEER: &str = "the app does not tell where requests come from: serve it with \
+     `into_make_service_with_connect_info::<SocketAddr>()`, or configure `http.tokens`";
+
 /// The layer around the administration routes of a node without tokens.
 pub async fn check(
     peer: Result<ConnectInfo<SocketAddr>, ExtensionRejection>,
@@ -34,11 +37,7 @@ pub async fn check(
 /// The reason to refuse a request; `None` if it comes from this machine.
 fn refusal(peer: Option<IpAddr>, headers: &HeaderMap) -> Option<String> {
     let Some(peer) = peer else {
-        return Some(
-            "the app does not tell where requests come from: serve it with \
-             `into_make_service_with_connect_info::<SocketAddr>()`, or configure `http.tokens`"
-                .into(),
-        );
+        return Some(UNKNOWN_PEER.into());
     };
     if !peer.to_canonical().is_loopback() {
         return Some(format!("this request comes from {peer}, and the node has no `http.tokens`"));

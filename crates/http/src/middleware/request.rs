@@ -94,7 +94,8 @@ impl Gate {
             agreement::share(shared, guard.as_ref(), &options.trusted_origins);
         }
         let trusted = Trusted::of(&options.trusted_origins);
-        let closed = Closed::of(options, cluster.as_ref().map(|cluster| &cluster.config().node));
+        let node = cluster.as_ref().map(|cluster| &cluster.config().node);
+        let closed = Closed::of(options, node, cluster.as_ref().is_some_and(|cluster| cluster.is_on_disk()));
         Arc::new(Self {
             phase,
             trusted,

@@ -59,6 +59,11 @@ impl Cluster {
         &self.node().config
     }
 
+    /// False for a node that keeps its data in memory, as in a test.
+    pub fn is_on_disk(&self) -> bool {
+        self.node().directory.storage.space().is_on_disk()
+    }
+
     /// This node's summary of itself and its shards.
     pub fn status(&self) -> NodeStatus {
         self.node().status.summary()
