@@ -35,7 +35,6 @@ fn generate_health(descriptors: &Path) -> Result<(), Box<dyn Error>> {
 }
 
 fn generate_services(descriptors: &Path) -> Result<(), Box<dyn Error>> {
-    println!("cargo:rerun-if-changed={FOLDER}");
     let mut config = Config::new();
     config.protoc_executable(protoc_bin_vendored::protoc_bin_path()?).file_descriptor_set_path(descriptors);
     let protos = ["tasks", "documents", "orders"].map(|name| format!("{FOLDER}/quorate/v1/{name}.proto"));
@@ -43,6 +42,7 @@ fn generate_services(descriptors: &Path) -> Result<(), Box<dyn Error>> {
     let files = config.load_fds(&protos, &includes)?;
 
     let ours = files.file.iter().filter(|file| file.package() == PACKAGE);
+    ours.clone().for_each(|file| println!("cargo:rerun-if-changed={FOLDER}/{}", file.name()));
     for message in ours.flat_map(|file| &file.message_type) {
         for field in &message.field {
             let path = format!(".{PACKAGE}.{}.{}", message.name(), field.name());

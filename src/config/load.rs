@@ -1,4 +1,7 @@
 //! Reads file, environment and flags, and combines them into one configuration.
+//!
+//! An empty variable or flag counts as unset, because templates produce such values. If the file sets the same key,
+//! that is an error: an operator may have meant to remove the value.
 
 use super::{
     Config, Error, Problem, Source, Sources,

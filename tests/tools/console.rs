@@ -173,7 +173,8 @@ async fn the_cluster_page_shows_a_move_to_more_shards() {
         "step": "copying", "attempts": 0, "rows_copied": 200, "rows_estimated": 800, "backlog": 31,
         "problems": ["<b>shard 7</b> has no owner"]}});
     browser.evaluate(&format!("readGrowth = async () => ({{ value: {moving} }}); soon(); 1")).await;
-    for text in ["Move from 6 to 48 shards", "200 of about 800", "31 log entries", "<b>shard 7</b> has no owner"] {
+    for text in ["Resharding from 6 to 48 shards", "200 of about 800", "31 log entries", "<b>shard 7</b> has no owner"]
+    {
         browser.read(text).await;
     }
     assert_eq!(browser.evaluate("document.querySelector('progress').value").await, 0.25);

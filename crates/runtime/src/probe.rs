@@ -36,7 +36,7 @@ points! {
     /// An owner refuses a command, because too many changes wait for a checkpoint.
     CheckpointsAreBehind,
     /// A node refuses a request at once, because more arrive than the cluster can serve.
-    RefusedInRush,
+    RefusedInOverload,
     /// An owner has committed its decision on another shard's ask, and has not sent the reply.
     AskDecided,
     /// An owner has all replies to the asks of an entity, which has not decided on them.

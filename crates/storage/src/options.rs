@@ -20,7 +20,7 @@ pub struct Options {
     /// The amount of journal that this node keeps so that other nodes can catch up after an absence. It is rounded up
     /// to whole segments, and takes at most a tenth of the disk. While a node is away, the journal may grow to 16 times
     /// this size, if that is less than a copy of the state. A size below 16 MiB is never exceeded. See
-    /// docs/operate/monitoring.md#nodes-that-were-away.
+    /// docs/operate/operations.md#nodes-that-were-away.
     pub journal_kept: ByteSize,
     /// The time for which a full segment is kept for other nodes. An older segment is deleted even if `journal_kept`
     /// has room for it. Unless you lower this key, segments may stay longer while a node needs them.

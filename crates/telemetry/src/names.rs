@@ -146,10 +146,11 @@ declare! {
 
     // Shop
     /// Age of the oldest order in progress in a shard, accurate to a minute.
-    /// Backordered orders do not count. The owner of the shard reports the value, and other nodes report 0.
+    /// Backordered orders do not count. The value can miss an order behind 32 that wait for a slow payment. The owner
+    /// of the shard reports the value, and other nodes report 0.
     pub const ORDERS_OLDEST_SECONDS: &str = "quorate_orders_oldest_seconds", gauge(shard);
     /// Orders in a shard that need an operator.
-    /// The owner of the shard reports the value, and other nodes report 0.
+    /// At most 1,000 are counted. The owner of the shard reports the value, and other nodes report 0.
     pub const ORDERS_NEEDING_ATTENTION: &str = "quorate_orders_needing_attention", gauge(shard);
     /// Attempts at the card gateway that failed in a way that needs an operator.
     /// The causes are a wrong API key, a wrong request, and an operation that is too old to be sent again.

@@ -7,6 +7,8 @@
 //! Invariants:
 //! - No node outlives this process ([`local`]).
 //! - A node that ends later is reported, not restarted: users kill nodes to see what happens.
+//!
+//! The nodes are real processes, so that `kill -9` has the same effect as in production.
 
 mod plan;
 mod test_node;

@@ -9,6 +9,9 @@
 //! - No secret, token or edit is overwritten. A key is replaced only with its certificate, and only if that is ours.
 //! - A directory is called complete only if no file in it is missing, stale or about to expire.
 //! - The authority's key and the admin's token are in no node's folder.
+//!
+//! The command keeps no record of what it has written. It compares the files with the plan, so that directories of
+//! every release and edits by hand work alike.
 
 mod certificates;
 mod change;

@@ -1,6 +1,7 @@
 """Compiles the Rust blocks, the examples and prose.rs as one program, with the libraries of `cargo test`.
 
-Each of them is a module. The variable PART names the module whose `main` the program runs.
+Each of them is a module. The variable PART names the module whose `main` the program runs. A package of its own
+would compile the dependencies again.
 """
 
 import os

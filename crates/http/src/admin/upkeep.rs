@@ -109,7 +109,7 @@ impl BackupOutcomes {
         let last = self.last_good_at.as_ref().filter(|_| self.overdue)?;
         Some(format!(
             "a scheduled backup is overdue: the last good one is from {last}; see \
-             docs/operate/operations.md#quoratebackupmissing"
+             docs/operate/monitoring.md#quoratebackupmissing"
         ))
     }
 }

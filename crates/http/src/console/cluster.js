@@ -170,7 +170,7 @@ function showMove(from, move) {
   const isEstimated = move.step === "copying" && move.rows_estimated > move.rows_copied;
   // The estimate is rough. Without one, and beyond it, the bar shows only that the copy goes on.
   const done = isEstimated ? move.rows_copied / move.rows_estimated : move.step === "copying" ? null : move.step === "preparing" ? 0 : 1;
-  return card(`Move from ${from} to ${move.shards} shards`, h("div", { class: "move" },
+  return card(`Resharding from ${from} to ${move.shards} shards`, h("div", { class: "move" },
     h("progress", { "aria-label": "Progress of the copy", value: done }),
     facts([
       ["Step", words(move.step)],

@@ -57,7 +57,7 @@ impl Step {
             Entry::Admitted(pass) => pass,
             Entry::Waiting(waiting) => Box::pin(wait(waiting, router, work.group, timeout - timeout / 4)).await?,
             Entry::Refused => {
-                probe::reached(Point::RefusedInRush, router.me());
+                probe::reached(Point::RefusedInOverload, router.me());
                 Box::pin(door.until_refusal_has_its_turn()).await;
                 return Err(Unavailable::too_much_work());
             }

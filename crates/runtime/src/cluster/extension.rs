@@ -134,7 +134,8 @@ impl Extension<'_> {
     }
 
     /// Runs a service at the owner of each shard. `open` is called for each shard that this node begins to own. It
-    /// is called again after a pause if it panics, or if a Tokio task from [`OwnedShard::spawn`] does.
+    /// is called again after a pause if it panics, or if a Tokio task from [`OwnedShard::spawn`] does. An owner that is
+    /// cut off from its majority ends its services and jobs within about 3 s.
     pub fn owner_service<S: OwnerService>(&mut self, open: impl Fn(OwnedShard) -> Arc<S> + Send + Sync + 'static) {
         self.owner_services.add(open);
     }

@@ -30,7 +30,8 @@ impl Cluster {
     /// Entities that count as absent ([`Entity::exists`]) are left out.
     ///
     /// # Errors
-    /// One shard did not answer, or cannot list all its entities of this type.
+    /// One shard did not answer, or cannot list all its entities of this type. The error is `Invalid` if the type has
+    /// no lists, if `LISTS` lacks the name, or if the range is empty.
     pub async fn list<E: Entity>(&self, listing: &Listing) -> Result<Page<Listed<E::State>>, Unavailable> {
         self.list_where::<E>(listing, |_| true).await
     }

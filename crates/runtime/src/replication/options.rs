@@ -30,7 +30,7 @@ pub struct Options {
     /// The maximum number of log entries from before its last checkpoint that a shard keeps, so that replicas that were
     /// down can catch up. Usually `storage.journal_kept` is reached first. A replica that needs older entries gets a
     /// snapshot, which is a copy of the whole shard. Unless you lower this key, a shard may keep more entries while a
-    /// replica needs them. See docs/operate/monitoring.md#nodes-that-were-away.
+    /// replica needs them. See docs/operate/operations.md#nodes-that-were-away.
     pub entries_kept: u64,
     /// The maximum size of the log entries that an owner sends to a replica in one request.
     pub append_bytes_max: ByteSize,

@@ -75,7 +75,8 @@ def fields(schema: Any, prefix: str = "") -> Iterator[tuple[str, Any, bool]]:
 
 def meaning(schema: Any) -> str:
     """An optional reference has its description in its first variant."""
-    return escape(schema.get("description") or schema.get("oneOf", [{}])[0].get("description", ""))
+    texts = [one.get("description", "") for one in [schema.get("oneOf", [{}])[0], schema]]
+    return escape(" ".join(dict.fromkeys(filter(None, texts))))
 
 
 def sentence(text: str) -> str:

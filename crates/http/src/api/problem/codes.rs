@@ -102,7 +102,7 @@ codes! {
     /// the node's own machine does not count. `http.open` lifts this rule, except for `/admin/v1`, which also refuses
     /// requests that come through a proxy. See docs/operate/security.md#without-tokens.
     ///
-    /// A Rust app that serves `/admin/v1` itself also causes this error if it does not pass on its clients' addresses.
+    /// A Rust app with a server of its own also causes this error if it does not pass on its clients' addresses.
     /// See docs/rust/embedding-http.md#http-routes-in-your-own-app.
     LocalOnly "local-only" FORBIDDEN "Without access tokens, this request is accepted only from the node's own machine"
         "Configure `http.tokens` on every node, and send a token. Or send the request to 127.0.0.1 on the node's own \
@@ -371,7 +371,7 @@ codes! {
     ///
     /// Resuming the run with unchanged code blocks it again. New code must replay every recorded operation before it
     /// restarts the run. In Python, write `if ctx.should_restart and not ctx.is_replaying: ctx.restart(…)` at the place
-    /// where the journal ends. See docs/operate/operations.md#quoraterunsblocked.
+    /// where the journal ends. See docs/operate/monitoring.md#quoraterunsblocked.
     JournalFull "journal-full" PAYLOAD_TOO_LARGE "The journal of the workflow is full"
         "To save this run, deploy code that calls `restart` right after the last recorded operation, and resume the \
          run. Otherwise cancel it with `force`, which skips its compensations. For new runs, split the workflow with \
@@ -401,7 +401,7 @@ codes! {
          names.";
 
     /// The replicas of a shard have different data, and no majority agrees on one version. The cluster takes no backups
-    /// meanwhile. See docs/operate/repairs.md#wrong-replicas.
+    /// meanwhile. See docs/operate/operations.md#wrong-replicas.
     ReplicasDiffer "replicas-differ" CONFLICT "The replicas of a shard differ"
         "Nothing happened. An operator must choose between the replicas, with `quorate replicas` and `quorate refill`.";
 }
