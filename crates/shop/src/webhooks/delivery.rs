@@ -144,7 +144,7 @@ pub enum Command {
         /// The number of the round, as text.
         tag: String,
     },
-    /// Send all events of the subject again, unless a round is in progress.
+    /// Send all events of the subject again, unless a round is in progress. This replaces a halted round.
     SendAgain {
         /// The number of the endpoint's queue.
         slot: u8,
@@ -218,7 +218,9 @@ impl Entity for Delivery {
             Command::Poke { first, last, slot } => step.poke(first, last, slot),
             Command::RoundEnded { tag, result } if state.is_under_way(&tag) => step.end(result),
             Command::RoundDiscarded { tag } if state.is_under_way(&tag) => step.skip(),
-            Command::SendAgain { slot } if state.round.is_none() => step.send_again(slot),
+            // Newer dead letters may have pushed out that of a halted round, and nothing else would end it then. If the
+            // letter is still retried, it repeats events in order and under their ids, and its result is ignored.
+            Command::SendAgain { slot } if state.round.is_none() || state.halted => step.send_again(slot),
             // The result of an earlier round: ignore it.
             Command::RoundEnded { .. } | Command::RoundDiscarded { .. } | Command::SendAgain { .. } => {}
         }

@@ -170,7 +170,8 @@ pub async fn rotate_secret(
 ///
 /// The response does not wait for the endpoint: `GET /v1/webhook_endpoints/{id}/deliveries` shows the result. A
 /// test event has the type `webhook.test` and is sent once. Events that are sent again have the same ids as
-/// before. While some are being sent or wait for their next attempt, nothing is sent in addition.
+/// before. While some are being sent or wait for their next attempt, nothing is sent in addition. A
+/// delivery that has `failed` starts again.
 #[utoipa::path(
     post, operation_id = "send_webhook_events", path = "/v1/webhook_endpoints/{id}/send", tag = "webhooks",
     params(("id" = String, Path), WriteHeaders), request_body = SendEvents,

@@ -183,6 +183,24 @@ fn everything_is_sent_again_when_somebody_asks_for_it_and_nothing_is_under_way()
 }
 
 #[test]
+fn sending_again_replaces_a_halted_round_without_its_dead_letter() {
+    let mut driven = Driven::default();
+    driven.poke(1, 1);
+    driven.end(Err("no"));
+    driven.poke(2, 3);
+    driven.tell(Command::SendAgain { slot: 3 });
+    assert_eq!((driven.tasks.len(), driven.round(), driven.state.halted), (2, (0, 1, false), false));
+
+    let (before, tag) = (driven.state.clone(), driven.tasks[0].0.clone());
+    driven.tell(Command::RoundEnded { tag: tag.clone(), result: Err("no".into()) });
+    driven.tell(Command::RoundDiscarded { tag });
+    assert_eq!(driven.state, before, "the old letter changes nothing");
+
+    driven.reach(1, None);
+    assert_eq!(driven.round(), (1, 2, false), "the events that waited follow");
+}
+
+#[test]
 fn a_test_event_that_fails_is_logged_and_not_sent_again() {
     let mut driven = Driven::default();
     driven.tell(Command::SendAgain { slot: 3 });
