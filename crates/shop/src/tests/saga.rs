@@ -405,6 +405,24 @@ fn repeated_answers_of_every_kind_change_nothing() {
 }
 
 #[test]
+fn redaction_drops_a_real_card_and_keeps_the_mark_of_the_sandbox() {
+    for (card, kept, sandbox) in [("pm_card_ok", "pm_card_ok", Some(true)), ("pm_1Ada", "redacted", None)] {
+        let mut world = World::new();
+        world.put_stock("apple", 5).expect("put");
+        let mut new = new_order(&[("apple", 2)]);
+        new.payment_method = card.into();
+        world.ask::<Order>("ord_1", &order::Command::Place(Box::new(new))).expect("placed");
+        until(&mut world, Status::Confirmed);
+        world.ask::<Order>("ord_1", &order::Command::Redact(Default::default())).expect("settled");
+
+        let state = world.order("ord_1");
+        assert_eq!(state.details.as_ref().expect("placed").payment_method, kept);
+        let view = OrderView::of("ord_1", state, 6).expect("exists");
+        assert_eq!((view.customer_id.as_str(), view.sandbox), ("redacted", sandbox));
+    }
+}
+
+#[test]
 fn views_have_the_fields_of_the_contract() {
     let mut world = placed(&[("apple", 2)]);
     until(&mut world, Status::Confirmed);

@@ -3,6 +3,7 @@
 //! | response | meaning |
 //! |---|---|
 //! | 2xx with an `id` | approved, if its `status` (where there is one) is a final one |
+//! | 2xx to a refund, with another `amount` | unknown, and an immediate retry is useless |
 //! | 2xx, `requires_action`, to an authorization | the customer must confirm the payment |
 //! | 2xx, `processing` or `pending` | accepted: follow it by its id |
 //! | 4xx about our parameters or our key | unknown, and an immediate retry is useless |
@@ -97,6 +98,17 @@ fn done(request: &GatewayRequest, body: &Value) -> Result<GatewayResponse, Error
     let Some(reference) = word(&body["id"]) else {
         return Err(Error::Unanswered("the gateway's answer has no id".into()));
     };
+    // After a restore, the gateway may repeat its response to a lost refund with the same key. This is no decline,
+    // because a gateway that means something else by `amount` has made the refund, and would be asked for another.
+    // A response with the authorization's id shows the payment, and its amount.
+    if operation_of(&request.key) == Some(Operation::Refund)
+        && request.authorization.as_ref() != Some(&reference)
+        && !matches!(body["status"].as_str(), Some("canceled" | "failed"))
+        && let Some(amount) = body["amount"].as_i64().filter(|amount| *amount != request.amount.amount())
+    {
+        let why = format!("the gateway has a refund of {amount} under this key: an operator must settle it");
+        return Err(Error::Fatal(why));
+    }
     let (good, bad): (&[&str], &[&str]) = match operation_of(&request.key) {
         Some(Operation::Authorize) => {
             let good: &[&str] = if request.capture { &["succeeded"] } else { &["requires_capture", "succeeded"] };
@@ -174,6 +186,21 @@ mod tests {
 
     fn declined(reason: &str) -> Result<GatewayResponse, Error> {
         Ok(GatewayResponse::Declined { reason: reason.into() })
+    }
+
+    #[test]
+    fn refund_of_another_amount_is_not_taken_for_ours() {
+        for operation in [Operation::Refund, Operation::Query] {
+            let authorization = Some("pi_1".to_owned());
+            let request = GatewayRequest { operation, authorization, ..request(Operation::Refund) };
+            let read = |body: &str| classify(&request, StatusCode::OK, body.as_bytes());
+            assert!(matches!(read(r#"{"id":"re_1","amount":2}"#), Err(Error::Fatal(_))));
+            assert_eq!(read(r#"{"id":"re_1","amount":2,"status":"failed"}"#), declined("failed"));
+            assert_eq!(read(r#"{"id":"re_1","amount":1}"#), approved("re_1"));
+            assert_eq!(read(r#"{"id":"re_1"}"#), approved("re_1"));
+            assert_eq!(read(r#"{"id":"pi_1","amount":2}"#), approved("pi_1"));
+        }
+        assert_eq!(answer(Operation::Capture, 200, r#"{"id":"pi_1","amount":2}"#), approved("pi_1"));
     }
 
     #[test]

@@ -7,6 +7,7 @@
 use super::{Attention, Contact, Details, Ending, Extras, Fact, Hold, OrderState, REQUESTED, Status};
 use crate::{
     erasure::{REDACTED, redact_reason},
+    gateway::cards,
     payment::Payer,
 };
 use std::sync::Arc;
@@ -151,7 +152,10 @@ impl Ending {
 fn redact_details(details: &mut Arc<Details>) {
     let details = Arc::make_mut(details);
     REDACTED.clone_into(&mut details.customer_id);
-    REDACTED.clone_into(&mut details.payment_method);
+    // A card of the sandbox belongs to nobody, and only it shows that the order has moved no money.
+    if !cards::approves(&details.payment_method) {
+        REDACTED.clone_into(&mut details.payment_method);
+    }
     details.contact = Contact::default();
     details.metadata.clear();
 }
