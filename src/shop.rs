@@ -9,6 +9,7 @@ pub use quorate_shop::{
     library::{
         AdjustmentDraft, CancelOrder, CreditOrder, Error, FulfillOrder, ItemDraft, OrderChange, OrderDraft, OrderRef,
         OrderRequest, RecordPayment, RefundOrder, ReservationRef, ReturnOrder, ShopRef, StockRef, UndoPayment,
+        entity_id,
     },
     order::{Address, Resolution, Status as OrderStatus},
     reservation::Status as ReservationStatus,

@@ -9,6 +9,7 @@
 //! This module has no rule of its own. It calls the checks and the steps that the routes call.
 
 mod error;
+mod id;
 #[doc(hidden)]
 pub mod offline;
 mod order;
@@ -26,6 +27,7 @@ pub use crate::order::api::{
     returns::{RefundOrder, ReturnOrder},
 };
 pub use error::Error;
+pub use id::entity_id;
 pub use order::OrderRef;
 pub use reaction::{OrderChange, reaction};
 pub use requests::{OrderRequest, UndoPayment};
