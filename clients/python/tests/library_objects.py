@@ -67,7 +67,7 @@ def count_again() -> int:
     return count()
 
 
-@app.task(timeout=30)
+@app.task(timeout=30, isolated=True)
 def with_timeout() -> None:
     table.execute("select 1")
 

@@ -1,10 +1,19 @@
 """Programs that count on one process keep working with a worker that has several."""
 
+import random
+import re
+import threading
+
+import pytest
 from harness.ports import free_ports
+from sqlalchemy.orm import Session
 
 import library_objects
 import sharing
 from conftest import on
+from quorate_client import Quorate
+from quorate_client.errors import DeclarationError
+from quorate_client.worker.placement import Placement
 from quorate_client.worker.sharing import needs_of
 
 
@@ -44,8 +53,40 @@ def test_plain_functions_share_the_object_of_a_library_or_the_log_names_it(lab):
         result.wait(timeout=30)
     assert lab.send(library_objects.count_again).wait(timeout=30) == 5
     assert lab.send(library_objects.in_one_thread).wait(timeout=30) == 1
-    for name, variable in (("with_timeout", "table"), ("in_one_thread", "of_one_thread")):
-        assert f"each process of `{name}` has its own `{variable}`" in worker.text()
+    assert "each process of `in_one_thread` has its own `of_one_thread`" in worker.text()
+
+
+def test_a_function_never_gets_a_copy_of_shared_memory_unless_it_asks_for_one():
+    lock, dice, session = threading.Lock(), random.Random(), Session()
+    # The worker does not know the library of this one.
+    connection = type("Connection", (), {"__module__": "pyodbc", "commit": print, "rollback": print})()
+
+    def declared(isolated):
+        app = Quorate()
+
+        @app.task(timeout=5, isolated=isolated)
+        def locked():
+            lock.acquire()
+
+        @app.task(timeout=5, isolated=isolated)
+        def rolls():
+            dice.random()
+
+        @app.task(isolated=isolated)
+        def saves():
+            session.add(dice.random())
+
+        @app.task(timeout=5)
+        def only_commits():
+            connection.commit()
+
+        return app
+
+    with pytest.raises(DeclarationError, match="isolated=") as raised:
+        Placement(declared(None), can_isolate=True)
+    assert re.findall(r"`(\w+)` needs", str(raised.value)) == ["locked", "rolls", "saves"]
+    assert Placement(declared(False), can_isolate=True).shared == {"locked", "rolls", "saves"}
+    assert Placement(declared(True), can_isolate=True).shared == set()
 
 
 def test_functions_that_share_memory_run_in_one_process(lab):

@@ -206,8 +206,7 @@ class Task(Generic[P, C, R]):
         is declared with `@app.task` keeps its options.
 
         The hook's task is named `NAME:on_failure`. A hook with parameters reads the ended task, and fails if that is
-        deleted. If the sender lacks the hooks, the worker adds them, so none runs if such a task ends before it starts.
-        Workers hand back a hook that the code does not have, like any unknown task.
+        deleted. Workers hand back a hook that the code does not have, like any unknown task.
         """
         return self._add_hook(hook, "on_failure", "failed")
 

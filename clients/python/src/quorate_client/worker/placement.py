@@ -6,6 +6,9 @@ also needs shared memory, or if the worker has no isolated processes, its attemp
 
 Isolating every plain function would silently give each one its own copy of a module's locks and counters. So would
 isolating all code with a session, which is why such code takes turns if it certainly shares memory.
+
+A thread cannot be killed, so a plain function with a timeout needs a process to itself. If it may share memory, only
+its author knows which matters more. The same holds for a function with a session and an unknown object.
 """
 
 from __future__ import annotations
@@ -36,6 +39,7 @@ class Placement:
         self._isolated: set[str | Kind] = set()
         self._taking_turns: dict[str | Kind, Needs] = {}
         self._turn = asyncio.Lock()
+        self._conflicts: list[str] = []
         for name, needs in needs_of(app.functions).items():
             function = app.functions[name]
             if function.isolated is False:
@@ -48,6 +52,11 @@ class Placement:
                 self.shared.add(name)
             if needs.session and name not in self._isolated:
                 self._taking_turns[name] = needs
+        if self._conflicts:
+            raise DeclarationError(
+                f"{'; '.join(self._conflicts)}. Set isolated=True if each process may have its own copy of that, as "
+                "of a client or a cache. Otherwise set isolated=False, and open any session inside of the function"
+            )
         for kind, needs in needs_of_kinds(app.kinds.values(), app.functions.values()).items():
             if needs.session and can_isolate and not needs.shared:
                 self._isolated.add(kind)
@@ -66,7 +75,6 @@ class Placement:
 
     def _choose_process(self, name: str, function: Task[..., Any, Any], needs: Needs) -> None:
         is_plain = not function.is_async
-        # A thread cannot be killed.
         has_timeout = is_plain and function.timeout is not None
         if needs.shared and not has_timeout:
             self.shared.add(name)
@@ -80,10 +88,11 @@ class Placement:
         elif is_plain or needs.session:
             if needs.session:
                 self._isolated.add(name)
-            if variable := needs.shared or needs.unknown or needs.copied:
-                level = logging.WARNING if needs.shared or needs.unknown else logging.INFO
-                text = "each process of `%s` has its own `%s`; with isolated=False they share it"
-                log.log(level, text, name, variable)
+            if variable := needs.shared or needs.unknown:
+                reason = "its timeout" if has_timeout else f"the database session `{needs.session}`"
+                self._conflicts.append(f"`{name}` needs its own process for {reason}, but may share `{variable}`")
+            elif needs.copied:
+                log.info("each process of `%s` has its own `%s`; with isolated=False they share it", name, needs.copied)
 
     def _check_turns(self) -> None:
         """An attempt that has the turn would wait forever for another one that needs the turn."""
