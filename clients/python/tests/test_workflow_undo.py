@@ -7,6 +7,7 @@ import threading
 import pytest
 
 from quorate_client import Cancelled, Fail, Quorate, WorkflowCancelledError, WorkflowFailedError
+from quorate_client.worker import leases
 from quorate_client.worker.runs import steps
 
 
@@ -83,6 +84,46 @@ async def test_an_undo_waits_for_a_lease_after_a_running_task_was_cancelled(quor
             await until_undo_waits(run)
         await env.advance("1m")
         assert ((await run.info())["status"], events) == ("cancelled", ["stopped", "undone"])
+
+
+async def test_a_worker_with_a_long_lease_soon_stops_a_cancelled_task(quorate_test, app, monkeypatch):
+    monkeypatch.setattr(leases, "NOTICE_SECONDS", 0.6, raising=False)
+    began, stopped = asyncio.Event(), asyncio.Event()
+
+    @app.task
+    async def endless():
+        began.set()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            stopped.set()
+
+    async with quorate_test(app, lease=3600.0):
+        result = await endless.delay()
+        await began.wait()
+        await app.tasks.cancel(result.id)
+        await asyncio.wait_for(stopped.wait(), 10)
+
+
+async def test_an_undo_with_a_short_lease_waits_for_a_worker_with_a_longer_one(quorate_test, app):
+    events = []
+
+    @app.workflow
+    async def book(ctx):
+        ctx.on_failure(events.append, "undone")
+        await ctx.call(elsewhere)
+
+    async with quorate_test(app, lease=3.0) as env:
+        elsewhere = Quorate(env.url).task(name="elsewhere", queue="other")(lambda: None)
+        run = await book.start()
+        await app.caller.write(dict, "POST", "/v1/queues/other/lease", {"worker": "w", "wait": "5s", "lease": "1h"})
+        await run.cancel()
+        await env.advance("15s")
+        assert "may still run" in await until_undo_waits(run)
+        await env.advance("10s")
+        assert events == []
+        await env.advance("1m")
+        assert events == ["undone"]
 
 
 async def test_a_child_workflow_undoes_its_own_work_first(quorate_test, app):

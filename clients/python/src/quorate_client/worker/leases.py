@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable
 
 from ..errors import ConflictError, NotFoundError, QuorateError
+from ..workflows.children import NOTICE_SECONDS
 from .leased import Holdings, Leased
 from .protocol import Protocol
 from .reports import several
@@ -35,14 +36,16 @@ class Leases:
     async def keep(self) -> None:
         """Runs until it is cancelled."""
         lease = self._protocol.lease_seconds
+        # Only an extension tells of a cancellation, and the undo of a workflow counts on this time.
+        period = min(lease, NOTICE_SECONDS)
         extending: dict[Leased, asyncio.Task[None]] = {}
         failures: list[tuple[Leased, QuorateError]] = []
         try:
             while True:
-                await asyncio.sleep(lease / 6)
+                await asyncio.sleep(period / 6)
                 # A request that a node does not answer holds up no other lease.
                 extending = {task: request for task, request in extending.items() if not request.done()}
-                soon = time.monotonic() + lease / 2
+                soon = time.monotonic() + lease - period / 2
                 for task in (*self._holdings, *self._holdings.stopping):
                     if task.until < soon and task not in extending:
                         extending[task] = asyncio.create_task(self._extend(task, failures))

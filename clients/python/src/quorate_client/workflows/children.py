@@ -23,6 +23,9 @@ from .markers import CHILDREN
 GRACE_SECONDS = 10.0
 """Time that a running task gets to finish, before it is cancelled."""
 
+NOTICE_SECONDS = 30.0
+"""Time in which a worker notices that a task or a run was cancelled, however long its lease is."""
+
 STOP_SECONDS = 3.0
 """Time in which a worker ends a function that it has to stop."""
 
@@ -46,7 +49,11 @@ class Children:
     """The entries of the children. The journal may lack the latest ones for a moment."""
     clock: Callable[[], datetime]
     lease: float
-    """The lease of this worker, in seconds. Those of the children are taken to be as long."""
+    """The lease of this worker, in seconds. A child's worker that is cut off is taken to stop after as long."""
+
+    @property
+    def _stop_seconds(self) -> float:
+        return max(self.lease, NOTICE_SECONDS) + STOP_SECONDS
 
     async def have_stopped(self) -> None:
         """Raises `Retry` with the reason while a child may still take effect."""
@@ -94,7 +101,7 @@ class Children:
             return None
         if run["status"] not in _ENDED:
             return f"the workflow {kind}/{key} is {run['status']}"
-        if "by force" in str(run.get("error")) and self._age(run["updated_at"]) < self.lease + STOP_SECONDS:
+        if "by force" in str(run.get("error")) and self._age(run["updated_at"]) < self._stop_seconds:
             return f"a step of the workflow {kind}/{key} may still run"
         return await self._active(kind, key, await read_journal(self.caller, kind, key, []), waited)
 
@@ -117,7 +124,7 @@ class Children:
             return -float("inf")
         is_late = "deadline_at" in task and time_of(task["deadline_at"]) <= time_of(ended_at)
         if is_late or (task["status"] == "cancelled" and ended_at == task["updated_at"]):
-            return self.lease + STOP_SECONDS
+            return self._stop_seconds
         error = task.get("last_error", "")
         return STOP_SECONDS if "took longer than" in error or "lease" in error else -float("inf")
 
