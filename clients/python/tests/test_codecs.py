@@ -14,8 +14,6 @@ import pytest
 import encoded
 from conftest import wait_until
 from quorate_client import Actor, ChildFailedError, CodecError, Quorate, StepFailedError, current_step
-from quorate_client.durable.values import digest
-from quorate_client.testing import ReplayError, replay
 from quorate_client.values.envelopes import CONCURRENT_MAX, each
 from quorate_client.worker import codec_retries, functions
 from quorate_client.worker.leased import Leased
@@ -214,7 +212,7 @@ async def test_each_value_of_a_run_is_encoded_and_decoded_once(quorate_test, cod
 
     async with quorate_test(coded, replay=False):
         await (await count.start()).get(timeout=60)
-    assert store.calls == 2 * 32
+    assert store.calls == 2 * 31
 
 
 async def test_a_value_that_waits_or_fails_holds_up_no_other(quorate_test, coded, store):
@@ -292,46 +290,3 @@ def test_a_full_cache_drops_the_value_that_was_not_used_for_longest():
         values.put(run, name, bytes(cache.BYTES_MAX // 3))
         values.get(run, b"a")
     assert [values.get(run, name) is not None for name in (b"a", b"b", b"c")] == [True, False, True]
-
-
-def with_pin(app, pin="1234"):
-    @app.task
-    def check(pin):
-        return None
-
-    @app.workflow
-    async def pay(ctx):
-        await ctx.step(len, pin)
-        await ctx.call(check, pin)
-        await ctx.send(pay.handle(ctx.key).inbox("pin"), pin)
-        await ctx.sleep("1h")
-        return await ctx.step(len, pin)
-
-    return pay
-
-
-async def test_hashes_do_not_give_away_arguments_and_still_reveal_a_change(quorate_test, coded, store):
-    pay = with_pin(coded)
-    async with quorate_test(coded) as env:
-        runs = [await pay.start() for _ in range(2)]
-        await env.advance("2h")
-        assert [await run.get(timeout=10) for run in runs] == [4, 4]
-        journals = [await run.journal() for run in runs]
-    hashes = [{entry["hash"] for entry in journal if "hash" in entry} for journal in journals]
-    assert digest({"0": "1234"}) not in hashes[0]
-    assert hashes[0].isdisjoint(hashes[1])
-    assert [entry["value"]["$quorate"] for entry in journals[0] if "hash key" in entry["name"]] == ["codec"]
-    await replay(pay, journals[0])
-    with pytest.raises(ReplayError, match="other arguments"):
-        await replay(with_pin(Quorate("http://127.0.0.1:1", codec=store), "4321"), journals[0])
-
-
-async def test_a_run_with_plain_hashes_goes_on_with_a_codec(quorate_test, store):
-    app = Quorate("http://127.0.0.1:1")
-    pay = with_pin(app)
-    async with quorate_test(app) as env:
-        run = await pay.start()
-        await env.settle()
-        app.caller.codec = store
-        await env.advance("2h")
-        assert await run.get(timeout=10) == 4

@@ -41,7 +41,7 @@ async def test_a_question_gets_a_reply_a_rejection_or_the_end_of_the_run(quorate
         for _ in range(2):
             with pytest.raises(ConflictError):
                 await run.ask("last", 7)
-        assert (await run.get(timeout=10), len(await run.journal())) == (7, 10 if codec else 8)
+        assert (await run.get(timeout=10), len(await run.journal())) == (7, 8)
 
 
 async def test_each_question_is_taken_once_after_any_crash_and_across_restarts():

@@ -33,11 +33,11 @@ class ArgumentsHash(str):
         hashed._data, hashed._values = data, values
         return hashed
 
-    def earlier(self, recorded: Iterable[Any]) -> Iterator[str]:
-        """The hashes that the same arguments may have had with earlier classes. `recorded` is the run's JSON."""
+    def was(self, earlier: str, recorded: Iterable[Any]) -> bool:
+        """True if the same arguments had that hash with earlier classes. `recorded` is the run's JSON."""
         shapes: _Shapes = {}
         _find_shapes(self._values, shapes)
-        return map(digest, self._forms(shapes, recorded) if shapes else ())
+        return bool(shapes) and any(digest(form) == earlier for form in self._forms(shapes, recorded))
 
     def _forms(self, shapes: _Shapes, recorded: Iterable[Any]) -> Iterator[Any]:
         yield from (

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Iterable
 from typing import Any, NamedTuple, cast
 
@@ -10,7 +9,7 @@ from ..durable.hashes import ArgumentsHash
 from ..durable.types import Entry
 from ..durable.values import digest
 from .full_journal import unshared
-from .markers import HASH_KEY, UNDO
+from .markers import UNDO
 
 LABEL_BYTES_MAX = 110
 """A name has at most 128 bytes, with its counter."""
@@ -87,16 +86,9 @@ class Journal:
         found = Identity(entry["name"], entry.get("position"), entry["type"], entry.get("hash"))
         if found[:3] != asked[:3]:
             raise MismatchError(f"the code asks for {_text(asked)}, but the journal has {_text(found)}")
-        if found.hash is not None and found.hash != self.keyed(asked.hash) and not self._had(asked.hash, found.hash):
+        if found.hash is not None and found.hash != asked.hash and not self._had(asked.hash, found.hash):
             raise MismatchError(f"the code asks for {_text(asked)} with other arguments than the journal has")
         return entry
-
-    def keyed(self, hashed: str | None) -> str | None:
-        """A hash as this journal has it."""
-        if hashed is None or HASH_KEY not in self.entries:
-            return hashed
-        key = str(self.entries[HASH_KEY]["value"])
-        return hashlib.blake2b(hashed.encode(), key=key.encode(), digest_size=8).hexdigest()
 
     def find_replaced(self, asked: Identity) -> Entry | None:
         """The entry of an `on_failure` function that a later one has replaced in the shared entry."""
@@ -107,7 +99,7 @@ class Journal:
 
     def _had(self, asked: str | None, recorded: str) -> bool:
         values = (self.input, *(entry.get("value") for entry in self.entries.values()))
-        return isinstance(asked, ArgumentsHash) and recorded in map(self.keyed, asked.earlier(values))
+        return isinstance(asked, ArgumentsHash) and asked.was(recorded, values)
 
 
 def entry_type(op: dict[str, Any]) -> str:

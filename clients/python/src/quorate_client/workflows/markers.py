@@ -21,12 +21,6 @@ UNDO = f"{PREFIX}undo"
 PATCH = f"{PREFIX}patch "
 """Followed by the name of a patch that the run has got. Its value is the version of the code."""
 
-HASH_KEY = f"{PREFIX}hash key"
-"""A step whose value is the key of the run's hashes, encoded by the codec. Without one, a hash confirms a guess."""
-
-KEYED = f"{PATCH}{PREFIX}keyed hashes"
-"""Comes with `HASH_KEY`. A worker of 0.1.5 would block the run. It takes this for a newer patch, and hands it back."""
-
 
 def is_marker(entry: Entry) -> bool:
     return entry["name"].startswith(PREFIX) and entry.get("position") is None

@@ -11,7 +11,7 @@ from typing import Any, NoReturn
 
 from ..durable.types import Entry
 from .journal import fitting_label
-from .markers import KEYED, PATCH
+from .markers import PATCH
 from .playback import Playback
 
 
@@ -37,5 +37,5 @@ class Patch:
 
 def patched_version(entries: Iterable[Entry]) -> int:
     """The highest version of the code that has applied a patch to a run."""
-    versions = (one.get("value") for one in entries if one["name"].startswith(PATCH) and one["name"] != KEYED)
+    versions = (entry.get("value") for entry in entries if entry["name"].startswith(PATCH))
     return max((version for version in versions if isinstance(version, int)), default=0)

@@ -132,7 +132,6 @@ class Playback:
             entry = self.journal.find_replaced(identity)
         self._unasked.pop(identity.name, None)
         self._has_found_entry |= entry is not None
-        identity = Identity(*place, identity.type, self.journal.keyed(hashed))
         operation = self._add(Operation(identity, work, read), entry)
         operation.site = site
         return operation

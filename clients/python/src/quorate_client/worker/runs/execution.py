@@ -119,7 +119,6 @@ class Execution:
         self._undo = SharedUndo(self._packing.journal, was_refused=was_refused)
         if not await self._receive_input():
             return
-        await self._packing.add_hash_key()
         if isinstance(self._caller.codec, RetryingCodec):
             self._caller.codec.has_work_begun = True
         self._begin(self._packing.journal, int(self._cache.get(self._run, _DELIVERED) or -1))

@@ -7,7 +7,6 @@ the function begins. A parent records the pieces for a child first, so that it c
 
 from __future__ import annotations
 
-import secrets
 from collections.abc import Iterable
 from typing import Any
 
@@ -17,9 +16,7 @@ from ...durable.values import digest
 from ...transport.http import Caller, fresh_key
 from ...values.envelopes import ValueCodec, each, sealed, sealed_call, tag_of
 from ...workflows.journal import Journal
-from ...workflows.markers import HASH_KEY, KEYED
 from ...workflows.stored import opened_entry
-from .records import entry_of
 
 Op = dict[str, Any]
 
@@ -30,8 +27,6 @@ PIECES = "pieces"
 """A member of an op whose value is packed already. It has the pieces, and never reaches the cluster."""
 
 _FOR_CHILD = f"{PIECE}for "
-
-_ABOVE_ALL_VERSIONS = 2**32
 
 
 class Packing:
@@ -54,16 +49,6 @@ class Packing:
             assert isinstance(note, dict)
             if note["child"] in stored and stored[note["child"]].get("child") == {"workflow": note["to"]}:
                 self.ops += self._sends(pieces_in(stored, note["input"]) or {}, note["to"])
-
-    async def add_hash_key(self) -> None:
-        """Gives a new journal its key, if the app has a codec. These ops come before any that has a hash."""
-        if self._caller.codec is None or not all(name.startswith(PIECE) for name in self.journal.entries):
-            return
-        key = secrets.token_hex(16)
-        ops = self._steps({KEYED: _ABOVE_ALL_VERSIONS, HASH_KEY: await sealed(self._caller.codec, key)})
-        self.ops += ops
-        for op in ops:
-            self.journal.put(entry_of(op | {"value": key} if op["name"] == HASH_KEY else op, None))
 
     async def opened(self, entry: Entry) -> Entry:
         return (await self.all_opened([entry]))[0]
