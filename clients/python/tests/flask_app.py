@@ -77,7 +77,7 @@ def uses_first(_):
     return first.id
 
 
-@app.task(retries=0, isolated=True)
+@app.task(retries=0)
 def own_session(number):
     session.execute(sqlalchemy.text("select :number"), {"number": dice.random()})
     began()

@@ -73,6 +73,7 @@ def test_tasks_with_one_session_have_their_own_processes_or_take_turns(lab, rows
     assert len({result.wait(timeout=60) for result in isolated}) == 2
     assert sorted(result.wait(timeout=60) for result in in_turn) == [1, 2, 3, 4]
     assert rows() == [0, 2]
+    assert "each process of `own_session` has its own `dice`" in worker.text()
     assert "`in_turn` shares the database session `session`, so its tasks run one at a time" in worker.text()
 
 

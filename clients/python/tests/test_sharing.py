@@ -6,7 +6,6 @@ import threading
 
 import pytest
 from harness.ports import free_ports
-from sqlalchemy.orm import Session
 
 import library_objects
 import sharing
@@ -57,9 +56,7 @@ def test_plain_functions_share_the_object_of_a_library_or_the_log_names_it(lab):
 
 
 def test_a_function_never_gets_a_copy_of_shared_memory_unless_it_asks_for_one():
-    lock, dice, session = threading.Lock(), random.Random(), Session()
-    # The worker does not know the library of this one.
-    connection = type("Connection", (), {"__module__": "pyodbc", "commit": print, "rollback": print})()
+    lock, dice = threading.Lock(), random.Random()
 
     def declared(isolated):
         app = Quorate()
@@ -68,24 +65,16 @@ def test_a_function_never_gets_a_copy_of_shared_memory_unless_it_asks_for_one():
         def locked():
             lock.acquire()
 
-        @app.task(timeout=5, isolated=isolated)
-        def rolls():
-            dice.random()
-
-        @app.task(isolated=isolated)
-        def saves():
-            session.add(dice.random())
-
         @app.task(timeout=5)
-        def only_commits():
-            connection.commit()
+        def uses_an_unknown_object():
+            dice.random()
 
         return app
 
     with pytest.raises(DeclarationError, match="isolated=") as raised:
         Placement(declared(None), can_isolate=True)
-    assert re.findall(r"`(\w+)` needs", str(raised.value)) == ["locked", "rolls", "saves"]
-    assert Placement(declared(False), can_isolate=True).shared == {"locked", "rolls", "saves"}
+    assert re.findall(r"`(\w+)` needs", str(raised.value)) == ["locked"]
+    assert Placement(declared(False), can_isolate=True).shared == {"locked"}
     assert Placement(declared(True), can_isolate=True).shared == set()
 
 

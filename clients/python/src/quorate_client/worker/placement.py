@@ -7,8 +7,8 @@ also needs shared memory, or if the worker has no isolated processes, its attemp
 Isolating every plain function would silently give each one its own copy of a module's locks and counters. So would
 isolating all code with a session, which is why such code takes turns if it certainly shares memory.
 
-A thread cannot be killed, so a plain function with a timeout needs a process to itself. If it may share memory, only
-its author knows which matters more. The same holds for a function with a session and an unknown object.
+A thread cannot be killed, so a plain function with a timeout needs a process to itself. If it certainly shares memory,
+only its author knows which matters more. An unknown object is nearly always a client, of which a copy does no harm.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ class Placement:
         if self._conflicts:
             raise DeclarationError(
                 f"{'; '.join(self._conflicts)}. Set isolated=True if each process may have its own copy of that, as "
-                "of a client or a cache. Otherwise set isolated=False, and open any session inside of the function"
+                "of a cache. Otherwise set isolated=False"
             )
         for kind, needs in needs_of_kinds(app.kinds.values(), app.functions.values()).items():
             if needs.session and can_isolate and not needs.shared:
@@ -88,11 +88,11 @@ class Placement:
         elif is_plain or needs.session:
             if needs.session:
                 self._isolated.add(name)
-            if variable := needs.shared or needs.unknown:
-                reason = "its timeout" if has_timeout else f"the database session `{needs.session}`"
-                self._conflicts.append(f"`{name}` needs its own process for {reason}, but may share `{variable}`")
-            elif needs.copied:
-                log.info("each process of `%s` has its own `%s`; with isolated=False they share it", name, needs.copied)
+            if needs.shared:
+                self._conflicts.append(f"`{name}` needs its own process for its timeout, but shares `{needs.shared}`")
+            elif variable := needs.unknown or needs.copied:
+                text = "each process of `%s` has its own `%s`; with isolated=False they share it"
+                log.log(logging.WARNING if needs.unknown else logging.INFO, text, name, variable)
 
     def _check_turns(self) -> None:
         """An attempt that has the turn would wait forever for another one that needs the turn."""

@@ -90,7 +90,7 @@ class Needs(NamedTuple):
     shared: str | None
     """A lock, a variable that some task changes, or an object that is known to hold data."""
     unknown: str | None
-    """A library's object that may have state, other than the session."""
+    """A library's object that may have state."""
     copied: str | None
     """A connection or a client."""
     session: str | None
@@ -150,12 +150,11 @@ def _needs(codes: list[_Code], changed: set[Hashable], *, is_async: bool) -> Nee
     lazy_session = first.get(_Kind.LAZY_SESSION) if methods & {"commit", "rollback"} else None
     thread_session = first.get(_Kind.THREAD_SESSION) if is_async else None
     sends = methods & {"delay", "apply_async", "send_task", "enqueue_all", "start"}
-    session = first.get(_Kind.SESSION) or lazy_session or thread_session
     return Needs(
         shared=next((use.text for use in uses if use.key in changed), None),
-        unknown=next((use.text for use in uses if use.kind is _Kind.UNKNOWN and use.text != session), None),
+        unknown=first.get(_Kind.UNKNOWN),
         copied=first.get(_Kind.COPY),
-        session=session,
+        session=first.get(_Kind.SESSION) or lazy_session or thread_session,
         may_wait=_Kind.WAIT in first or bool(sends and methods & {"get", "wait", "ready", "status"}),
         actors={actor for code in codes for actor in code.actors if "call" in methods},
     )
