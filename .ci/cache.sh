@@ -34,12 +34,22 @@ forget_other_checkout() {
         rm -rf "${file%/out/*}"
     done < <(find {.,sim}/target/debug/build -path '*/out/*.d' -exec \
         grep -lE '^# env-dep:CARGO_(MANIFEST_DIR|BIN_EXE|TARGET_TMPDIR)' {} +)
-    # The generated code of Swagger UI needs the path when it is compiled again. Its time must stay.
+    # Cargo's records name Cargo.toml and clippy.toml by their whole paths, each after its length. Cargo compiles a crate
+    # again if it cannot read the record.
+    replace_path 's/(....)\Q$old\E/pack("V", unpack("V", $1) - length($old) + length($new)) . $new/gse' -path '*/fingerprint/dep-*'
+    replace_path 's/\Q$old\E/$new/g' -path '*/utoipa-swagger-ui/*/embed.rs'
+}
+
+# replace_path SUBSTITUTION CONDITION...: edits the files of the builds that have the other checkout's path, and keeps
+# their times.
+replace_path() {
+    local file old
+    old=$(<"$cache/checkout")/
     while read -r file; do
-        sed "s|\"$(<"$cache/checkout")/|\"$PWD/|" "$file" >"$file.new"
+        perl -s -0777 -pe "$1" -- -old="$old" -new="$PWD/" "$file" >"$file.new"
         touch --reference "$file" "$file.new"
         mv "$file.new" "$file"
-    done < <(find {.,sim}/target/debug/build/utoipa-swagger-ui -name embed.rs)
+    done < <(find {.,sim}/target/debug/build "${@:2}" -exec grep -lF "$old" {} +)
 }
 
 save_cache() {
