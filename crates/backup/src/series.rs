@@ -41,7 +41,7 @@ pub struct Series {
     pub lineage: Lineage,
     /// The newest backup of the series.
     pub latest: Stored,
-    /// The number of its backups.
+    /// The number of backups in the series, including those of the ancestors.
     pub backups: usize,
 }
 
@@ -58,7 +58,8 @@ impl Entry {
 impl fmt::Display for Series {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { lineage, latest, backups } = self;
-        write!(f, "{} (backups: {backups}, latest: {}", lineage.cluster, latest.name)?;
+        let scope = if lineage.ancestors.is_empty() { "" } else { " including those of its ancestors" };
+        write!(f, "{} (backups: {backups}{scope}, latest: {}", lineage.cluster, latest.name)?;
         if let Some((parent, _)) = lineage.ancestors.iter().max_by_key(|(_, taken_at_ms)| **taken_at_ms) {
             write!(f, ", restored from {parent}")?;
         }

@@ -97,6 +97,17 @@ async fn list_has_the_cluster_of_a_backup_with_a_long_header() {
 }
 
 #[tokio::test]
+async fn description_of_a_restored_cluster_says_that_its_count_includes_ancestors() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let store = open(dir.path());
+    store.add(pieces(&file(1, DAY_MS, &[]))).await.expect("added");
+    let mut series = store.series().await.expect("listed").remove(0);
+    assert!(series.to_string().contains("(backups: 1, latest"), "{series}");
+    series.lineage.ancestors.insert(ClusterId(2), Some(1));
+    assert!(series.to_string().contains("(backups: 1 including those of its ancestors, latest"), "{series}");
+}
+
+#[tokio::test]
 async fn what_is_not_whole_is_not_listed() {
     let dir = tempfile::tempdir().expect("a directory");
     let (store, whole) = (open(dir.path()), file(1, DAY_MS, &[]));

@@ -16,7 +16,7 @@ use quorate_client::node::{Client, segment};
 use quorate_runtime::cluster::backup::BackupHeader;
 use serde_json::{Value, json};
 use std::{
-    collections::BTreeSet,
+    collections::BTreeMap,
     time::{Duration, Instant},
 };
 
@@ -26,6 +26,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Time for the orders that were in progress during the backup to settle.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// The new ids of each repeated erasure, by its old id. Each record of an erasure gets its own id.
+pub(super) type Repeated = BTreeMap<String, Vec<String>>;
 
 /// The records that the backup may lack, from its own store and the `named` one. Without either, they come from the
 /// cluster's store. `None` if no store is known to belong to the backup.
@@ -64,9 +67,10 @@ async fn of_cluster(client: &Client) -> Result<Vec<Erased>, Failure> {
     serde_json::from_value(records).map_err(|error| unreadable_records(&error))
 }
 
-/// Returns the number of erasures that the cluster lacked. Waits for each at most `timeout`.
-pub(super) async fn repeat(client: &Client, records: &[Erased], timeout: Duration) -> Result<usize, Failure> {
-    let (mut repeated, mut waiting) = (BTreeSet::new(), Vec::new());
+/// Returns the erasures that the cluster lacked. Waits for each at most `timeout`.
+pub(super) async fn repeat(client: &Client, records: &[Erased], timeout: Duration) -> Result<Repeated, Failure> {
+    let mut repeated = Repeated::new();
+    let mut waiting = Vec::new();
     let settled_by = Instant::now() + SETTLE_TIMEOUT.min(timeout);
     for erased in records {
         let began = Instant::now();
@@ -83,11 +87,16 @@ pub(super) async fn repeat(client: &Client, records: &[Erased], timeout: Duratio
                 output::note(&format!("warning: erasure {} still waits for {entity}", erased.erasure));
             }
         } else {
-            repeated.insert(&erased.erasure);
+            let id = erasure["id"].as_str().unwrap_or_default().to_owned();
+            let ids = repeated.entry(erased.erasure.clone()).or_default();
+            // Two stores may have the same record.
+            if !ids.contains(&id) {
+                ids.push(id);
+            }
             waiting.extend(waiting_entities(&erasure));
         }
     }
-    if waiting.is_empty() { Ok(repeated.len()) } else { Err(still_open(&waiting)) }
+    if waiting.is_empty() { Ok(repeated) } else { Err(still_open(&waiting)) }
 }
 
 /// Returns the erasure if the backup had it, and otherwise its repetition.

@@ -143,6 +143,10 @@ fn print_restored(summary: &Summary, answer: &Value) -> Result<(), Failure> {
     if let Some(count @ 1..) = repeated {
         output::note(&format!("repeated the erasures that the backup lacked: {count}"));
     }
+    for (old, ids) in answer["erasure_ids"].as_object().into_iter().flatten() {
+        let ids: Vec<&str> = ids.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+        output::note(&format!("erasure {old} was repeated as {}", ids.join(", ")));
+    }
     if answer["was_before"] == true {
         let rest = if repeated.unwrap_or_default() == 0 { "nothing" } else { "nothing else" };
         return summary.answer(&format!("already restored: {summary}; {rest} was changed"));
@@ -266,7 +270,7 @@ fn interrupted(bytes: u64) -> Failure {
 }
 
 /// Returns a summary of the backup, and the answer of the node. The answer gets the suspended tokens and webhook
-/// endpoints. If there is a record of erasures, it also gets the number of those that were repeated.
+/// endpoints. If there is a record of erasures, it also gets the number and the ids of the repeated ones.
 async fn put_back(args: &args::Restore, source: &BackupSource) -> Result<(Summary, Value), Failure> {
     let client = client(&args.operator.target).await?;
     let source = Source::choose(source, !args.operator.json).await?;
@@ -284,7 +288,12 @@ async fn put_back(args: &args::Restore, source: &BackupSource) -> Result<(Summar
     }
     if let Some(erased) = erased {
         match erasures::repeat(&client, &erased, args.operator.target.timeout).await {
-            Ok(repeated) => answer["erasures"] = repeated.into(),
+            Ok(repeated) => {
+                answer["erasures"] = repeated.len().into();
+                if !repeated.is_empty() {
+                    answer["erasure_ids"] = json!(repeated);
+                }
+            }
             Err(failure) => {
                 // The data is restored, so the operator needs the review in any case.
                 if !args.operator.json {

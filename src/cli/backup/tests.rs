@@ -331,5 +331,6 @@ async fn erasure_is_repeated_although_the_node_is_unavailable_at_first() {
     });
     let records: [quorate_backup::Erased; 1] = [serde_json::from_str(&record.to_string()).expect("a record")];
     let node = Client::new(&url).expect("a URL");
-    assert_eq!(erasures::repeat(&node, &records, Duration::from_secs(60)).await, Ok(1));
+    let repeated = erasures::repeat(&node, &records, Duration::from_secs(60)).await.expect("repeated");
+    assert_eq!(json!(repeated), json!({"era_1": ["era_2"]}));
 }
