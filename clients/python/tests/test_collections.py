@@ -26,7 +26,7 @@ async def test_first_query_declares_the_indexes_and_pages_follow_cursors(app):
     assert ids(await bills.find(status="open", order="total", gt=1, lte=Decimal("2.0"))) == ["b2"]
     assert (await bills.find_one({"to.city": "A&B"}))["document"]["status"] == "paid"
     assert await bills.find_one(status="void") is None
-    with pytest.raises(InvalidRequestError, match=r'no-index.*\["total"\]'):
+    with pytest.raises(InvalidRequestError, match=r'no-index.*\["total"\]; add it to `indexes=`'):
         await bills.find(total=1)
 
 

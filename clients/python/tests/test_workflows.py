@@ -466,7 +466,7 @@ async def test_branches_need_unique_names_and_replay_in_the_recorded_order(quora
         assert await named.get(timeout=10) == "fail early"
         assert "`sleep` is used twice" in (await unnamed.info())["error"]
         # The fixture's replay after each step has found it.
-        with pytest.raises(TimeoutError, match=r"still blocked.*other arguments"):
+        with pytest.raises(TimeoutError, match=r"still blocked.*run\.resume\(\).*other arguments"):
             await random.get(timeout=0)
 
 

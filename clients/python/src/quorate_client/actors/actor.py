@@ -64,9 +64,12 @@ class Actor(Generic[S]):
         """The state before the first message, and after `delete`."""
         return cast(S, None)
 
-    def upgrade(self, state: Any, version: int) -> S:
-        """Converts the JSON that an earlier `version` of the class has stored. By default it is read as it is."""
-        return cast(S, self._definition.load(state, self.initial))
+    def upgrade(self, state: Any, version: int) -> Any:
+        """Converts the JSON that an earlier `version` of the class has stored. By default it is read as it is.
+
+        Return a value of the type `S`, or its JSON.
+        """
+        return self._definition.load(state, self.initial)
 
     @overload
     def send(

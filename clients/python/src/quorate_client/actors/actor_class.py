@@ -15,7 +15,7 @@ from ..durable.kinds import Kind, KindApp
 from ..durable.receivers import Method
 from ..values.codecs import PLAIN, Codec, Scope, codec_of, resolve
 from ..values.spans import Span, span_text
-from ..values.unknown_fields import UnknownFields
+from ..values.unknown_fields import UnknownFields, missing_field
 
 in_turn: ContextVar[bool] = ContextVar("quorate_in_turn", default=False)
 
@@ -75,7 +75,9 @@ class ActorDef(Kind):
         if not version:
             actor.state = actor.initial()
         elif version < self.version:
-            actor.state = actor.upgrade(state, version)
+            actor.state = self._converted(actor.upgrade(state, version))
+        elif version > self.version:
+            actor.state = self._load_newer(state, version, actor.initial)
         else:
             actor.state = self.load(state, actor.initial)
         return actor
@@ -99,6 +101,30 @@ class ActorDef(Kind):
             advice = "give the field a default, or raise `version` and write `upgrade`"
             raise StateError(f"the state does not fit `{self.name}`: {error}; {advice}") from error
 
+    def _converted(self, upgraded: Any) -> Any:
+        """The result of `upgrade` as a value of the state's type."""
+        try:
+            return self.codec.load(self.codec.dump(upgraded))
+        except (TypeError, ValueError) as error:
+            advice = "return a value of the state's type, or its JSON"
+            raise StateError(f"the result of `upgrade` does not fit `{self.name}`: {error}; {advice}") from error
+
+    def _load_newer(self, state: Any, version: int, initial: Callable[[], Any]) -> Any:
+        """Reads the state of a newer version, unless a field of this version is gone or has another type."""
+        refusal = f"version {self.version} of `{self.name}` cannot read the state of version {version}"
+        advice = "deploy the newer code to this process"
+        try:
+            value = self.load(state, initial)
+            # A further value of a `Literal` raises `ValueError`, but is read correctly.
+            with contextlib.suppress(ValueError):
+                self._strict.load(state)
+        except TypeError as error:
+            reason = error.__cause__ if isinstance(error, StateError) else error
+            raise StateError(f"{refusal}: {reason}; {advice}") from error
+        if missing := missing_field(self.codec.dump(value), state, "state"):
+            raise StateError(f"{refusal}: `{missing}` is not stored; {advice}")
+        return value
+
     @functools.cached_property
     def codec(self) -> Codec:
         return codec_of(self._annotation, Scope(use="state"))
@@ -106,6 +132,11 @@ class ActorDef(Kind):
     @functools.cached_property
     def _exact(self) -> Codec:
         return codec_of(self._annotation, Scope(use="state", needs_keys=True))
+
+    @functools.cached_property
+    def _strict(self) -> Codec:
+        """Also checks JSON's own types, such as `int`."""
+        return codec_of(self._annotation, Scope(use="state", is_strict=True))
 
     @functools.cached_property
     def _annotation(self) -> Any:

@@ -86,7 +86,10 @@ class ActorRef(Generic[A_co]):
         return ActorMethod(self.kind, self.key, self._definition.method(method))
 
     def state(self: ActorRef[_HasState[S]]) -> Either[S]:
-        """The state after the last turn. Needs no worker. Raises `NotFoundError` if there is no such actor."""
+        """The state after the last turn. Needs no worker. Raises `NotFoundError` if there is no such actor.
+
+        Raises `TypeError` if a newer `version` has removed a field of this class, or has changed its type.
+        """
 
         async def read(caller: Caller) -> Any:
             info = await caller.read(ActorInfo, self._path())

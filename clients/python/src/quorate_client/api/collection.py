@@ -178,6 +178,8 @@ class Collection(Resource[M]):
                 if error.code == "no-index" and may_declare:
                     may_declare = False
                     await self.declare()
+                elif error.code == "no-index":
+                    raise _with_python_advice(error) from None
                 elif error.code == "index-building" and time.monotonic() < deadline:
                     await self._caller.io.sleep(BUILD_PAUSE)
                 else:
@@ -210,6 +212,12 @@ class Collection(Resource[M]):
         if len(fields) != 1:
             raise TypeError('`order` must name the field of the bounds, as in `find(order="total", gte=1000)`')
         return fields.pop()
+
+
+def _with_python_advice(error: ApiError) -> ApiError:
+    """The node advises a PUT of the collection, which would replace all of its indexes."""
+    detail = re.sub(r"declare it with PUT [^;]*", "add it to `indexes=` of `app.collection(…)`", error.detail)
+    return type(error)(error.status, error.problem | {"detail": detail})
 
 
 def _text(value: object) -> str:

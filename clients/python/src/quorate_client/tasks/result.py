@@ -215,7 +215,9 @@ async def last_state(caller: Caller, path: str, name: str, timeout: float | None
         if is_subtask:
             subtasks.warn_if_queued(state, began)
         if (left := deadline - time.monotonic()) <= 0:
-            reason = f": {state.get('error')}" if state["status"] == "blocked" else ""
+            reason = ""
+            if state["status"] == "blocked":
+                reason = f". Fix the cause and call `run.resume()`. The last error: {state.get('error')}"
             raise TimeoutError(f"{name} is still {state['status']} after {timeout} s{reason}")
         if not wait:
             await pause(caller, left)

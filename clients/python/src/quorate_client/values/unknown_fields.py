@@ -100,6 +100,21 @@ class UnknownFields:
             yield from self._origins(child, places.get(key), present)
 
 
+def missing_field(data: Any, stored: Any, path: str) -> str | None:
+    """The path of a field that `stored` lacks. `data` is the JSON of the value that was loaded from `stored`."""
+    data = models.without_root(data)
+    stored = models.without_root(stored)
+    if not isinstance(data, dict | list) or type(stored) is not type(data):
+        return None
+    members = _members(stored)
+    for key, item in _members(data).items():
+        if key not in members:
+            return f"{path}.{key}"
+        if missing := missing_field(item, members[key], f"{path}.{key}"):
+            return missing
+    return None
+
+
 def _tree(value: Any, data: Any) -> _Node:
     data = models.without_root(data)
     while getattr(value, "__pydantic_root_model__", False):
