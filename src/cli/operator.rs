@@ -224,7 +224,7 @@ fn render_status(status: &Value) -> String {
     let others: Vec<String> = status["members_of_other_versions"].as_array().into_iter().flatten().map(text).collect();
     let version = match others.is_empty() {
         true => text(&status["version"]),
-        false => format!("{}; ANOTHER ONE on {}", text(&status["version"]), others.join(", ")),
+        false => format!("{}; ANOTHER BUILD on {}", text(&status["version"]), others.join(", ")),
     };
     let rows = [
         ("node", format!("{} ({})", text(&status["name"]), text(&status["node"]))),

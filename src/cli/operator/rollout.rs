@@ -16,8 +16,8 @@ pub(super) fn rows(status: &Value) -> Vec<(&'static str, String)> {
         let nodes: Vec<String> = list(&last["nodes"]).iter().map(text).collect();
         let (old, new) = (name(first, "the first build"), name(last, "the next build"));
         rows.push(("rollout", format!("{new} runs on {done} of {all} nodes: {}", nodes.join(", "))));
-        rows.push(match status["rollout"]["way_back_open"] == true {
-            true => ("way back", format!("open: {old} knows all versions that are stored")),
+        rows.push(match status["rollout"]["way_back_open"] == true && list(&status["unreadable"]).is_empty() {
+            true => ("way back", format!("open, unless a new variant is stored: {old} knows all stored versions")),
             false => {
                 ("way back", format!("CLOSED: {old} cannot read some stored events or commands; finish the rollout"))
             }
@@ -47,10 +47,12 @@ mod tests {
         let shown = rows(&json!({"rollout": {"builds": builds, "way_back_open": true}, "unreadable": unreadable}));
         let expected = [
             ("rollout", "2.0 runs on 1 of 3 nodes: n3"),
-            ("way back", "open: 1.0 knows all versions that are stored"),
+            ("way back", "CLOSED: 1.0 cannot read some stored events or commands; finish the rollout"),
             ("UNREADABLE", "timer of payout/po_1: unknown variant"),
         ];
         assert_eq!(shown, expected.map(|(label, line)| (label, line.to_owned())));
+        let open = rows(&json!({"rollout": {"builds": builds, "way_back_open": true}}));
+        assert_eq!(open[1].1, "open, unless a new variant is stored: 1.0 knows all stored versions");
         assert!(rows(&json!({"rollout": {"builds": builds, "way_back_open": false}}))[1].1.starts_with("CLOSED: 1.0"));
     }
 }

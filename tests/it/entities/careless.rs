@@ -161,6 +161,19 @@ async fn ask_and_settle_waits_without_a_key() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ask_once_and_settle_takes_effect_once_and_waits_each_time() {
+    let cluster = super::cluster(3).await;
+    let (from, to) = (cluster.entity::<Counter>("from"), cluster.entity::<Counter>("to"));
+    for is_repeated in [false, true] {
+        let send = Command::AddTo { id: "to".into(), amount: 7 };
+        let settling = from.ask_once_and_settle("key", send, "counter", PATIENCE).await.expect("it sends");
+        assert_eq!((settling.answer.replayed, settling.events.is_some()), (is_repeated, true));
+        assert_eq!(to.state(Consistency::Linearizable).await.expect("it is read").state.value(), 7);
+    }
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn state_that_nests_too_deeply_is_refused_and_its_entity_goes_on() {
     let mut nodes = super::nodes::Nodes::start(1, |builder| builder.entity::<Page>()).await;
     let (page, mut edits) = (nodes.node(0).entity::<Page>("a"), 0);

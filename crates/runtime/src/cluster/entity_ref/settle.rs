@@ -44,16 +44,35 @@ impl<E: Entity> EntityRef<E> {
         receivers: &str,
         wait: Duration,
     ) -> Result<Settling<E>, AskError<E::Rejection>> {
-        let mut settling = self.ask_and_settle_at_owner(command, options, receivers, wait).await?;
-        if settling.events.is_none() && !settling.answer.replayed {
-            let (answered, left) = (Instant::now(), wait.saturating_sub(settling.waited));
-            // These reads belong to a command that is admitted.
-            let admitted = Self::new(self.cluster.clone().past_admission(), self.id.clone());
-            let settled = Box::pin(admitted.until_settled(settling.answer.version, receivers, left));
-            settling.events = tokio::time::timeout(left, settled).await.ok().flatten();
-            settling.waited += answered.elapsed();
+        let settling = self.ask_and_settle_at_owner(command, options, receivers, wait).await?;
+        if settling.events.is_some() || settling.answer.replayed {
+            return Ok(settling);
         }
-        Ok(settling)
+        Ok(self.settle(settling, receivers, wait).await)
+    }
+
+    /// Like [`EntityRef::ask_once`], and then waits as [`EntityRef::ask_and_settle`] does. It also waits if the key is
+    /// repeated, and returns the events since the first command.
+    pub async fn ask_once_and_settle(
+        &self,
+        key: impl Into<String>,
+        command: impl Into<E::Command>,
+        receivers: &str,
+        wait: Duration,
+    ) -> Result<Settling<E>, AskError<E::Rejection>> {
+        let answer = self.ask_once_with(key, command, AskOptions::default()).await?;
+        Ok(self.settle(Settling { answer, events: None, waited: Duration::ZERO }, receivers, wait).await)
+    }
+
+    /// Waits for the rest of `wait`.
+    async fn settle(&self, mut settling: Settling<E>, receivers: &str, wait: Duration) -> Settling<E> {
+        let (answered, left) = (Instant::now(), wait.saturating_sub(settling.waited));
+        // These reads belong to a command that is admitted.
+        let admitted = Self::new(self.cluster.clone().past_admission(), self.id.clone());
+        let settled = Box::pin(admitted.until_settled(settling.answer.version, receivers, left));
+        settling.events = tokio::time::timeout(left, settled).await.ok().flatten();
+        settling.waited += answered.elapsed();
+        settling
     }
 
     /// Like [`EntityRef::ask_and_settle`], in one request. It waits only with an idempotency key, and for at most half of
