@@ -1,4 +1,4 @@
-//! Converts a backup of format 1 (commit 4fdab28) to the present format. A restore calls it once, before it changes
+//! Converts a backup of format 1 (release 0.1.0) to the present format. A restore calls it once, before it changes
 //! anything.
 //!
 //! ```text

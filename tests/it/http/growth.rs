@@ -1,4 +1,4 @@
-//! Moves to more shards in a running cluster.
+//! Resharding of a running cluster.
 
 mod command;
 mod effects;

@@ -1,4 +1,4 @@
-//! The mirror follows a cluster that moves to more shards.
+//! The mirror follows a resharding.
 
 use super::{start, write};
 use crate::{

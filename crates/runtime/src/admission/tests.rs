@@ -115,7 +115,7 @@ fn rush_is_served_at_the_capacity_and_the_rest_is_refused_at_once() {
         let second_half = &requests[requests.len() / 2..];
         assert!(second_half.iter().all(|request| request.took < SECOND / 4), "{rate}");
         assert!(model.lanes.warnings(model.now)[0].ends_with("in time: POST /v1/orders."));
-        assert_eq!(served(&model.run(&[(ORDERS, 800)], 2000), ORDERS), 1600, "after the rush");
+        assert_eq!(served(&model.run(&[(ORDERS, 800)], 2000), ORDERS), 1600, "after the overload");
         assert!(model.lanes.warnings(model.now + 60 * SECOND).is_empty());
     }
 }
