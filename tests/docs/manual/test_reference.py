@@ -201,7 +201,7 @@ def test_each_metric_has_one_row(root: Path) -> None:
 
 def test_a_route_links_its_schemas_and_each_schema_stands_once(root: Path) -> None:
     assert page(root, "routes-shop").endswith(
-        "## Routes: orders\n\nSales.\n\n### PUT /v1/orders/{id}\n\nPlace it.\n\n"
+        "## Routes: orders\n\nSales.\n\n### `PUT /v1/orders/{id}`\n\nPlace it.\n\n"
         "| parameter | type | meaning |\n|---|---|---|\n| `id` in the path, required | string |  |\n\n"
         "- Role: `write`.\n- Body: [Order](#order).\n- **201** Placed: [Order](#order).\n\n"
         "## Schemas\n\n### Line\n\nIt is one of these:\n\n- `free`.\n- An object.\n  - `n`: integer, at least 1.\n\n"

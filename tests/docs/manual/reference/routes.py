@@ -41,7 +41,7 @@ def render(openapi: Any) -> dict[str, str]:
 
 def operations(openapi: Any, tag: str) -> Iterator[tuple[str, Any]]:
     for path, methods in openapi["paths"].items():
-        yield from ((f"{method.upper()} {path}", one) for method, one in methods.items() if one["tags"] == [tag])
+        yield from ((f"`{method.upper()} {path}`", one) for method, one in methods.items() if one["tags"] == [tag])
     if tag == "webhooks":
         yield from ((f"Webhook of the {name}", sent["post"]) for name, sent in openapi["webhooks"].items())
 
