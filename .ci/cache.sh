@@ -18,9 +18,10 @@ restore_cache() {
 restore_times() {
     local file
     while IFS= read -rd '' file; do
+        [[ -f $file && ! -L $file ]] || continue
         if cmp --silent "$file" "$cache/sources/$file"; then
-            touch --no-create --reference "$cache/sources/$file" "$file"
-        elif [[ -f $file ]]; then
+            touch --reference "$cache/sources/$file" "$file"
+        else
             touch "$file"
         fi
     done < <(git ls-files -z)
@@ -33,7 +34,7 @@ forget_other_checkout() {
     while read -r file; do
         rm -rf "${file%/out/*}"
     done < <(find {.,sim}/target/debug/build -path '*/out/*.d' -exec \
-        grep -lE '^# env-dep:CARGO_(MANIFEST_DIR|BIN_EXE|TARGET_TMPDIR)' {} +)
+        grep -lP "^# env-dep:CARGO_[\w-]+=\Q$(<"$cache/checkout")\E(/|$)" {} +)
     # Cargo's records name Cargo.toml and clippy.toml by their whole paths, each after its length. Cargo compiles a crate
     # again if it cannot read the record.
     replace_path 's/(....)\Q$old\E/pack("V", unpack("V", $1) - length($old) + length($new)) . $new/gse' -path '*/fingerprint/dep-*'
