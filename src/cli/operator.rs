@@ -20,8 +20,8 @@ use quorate_client::{
 use serde_json::Value;
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
-/// The address of the first node of `quorate dev`, which is the default of `--url`.
-const DEV_URL: &str = "http://127.0.0.1:8080";
+/// The beginning of the addresses that `quorate dev` prints.
+const DEV_URL_PREFIX: &str = "http://127.0.0.1:";
 
 /// `quorate status`: after its output, fails if a replica is wrong, if a shard lacks a quorum or replicas, if the disk
 /// is full, if a link is cut, if a member's settings differ, if an invariant is broken, if the node is not ready, if a
@@ -151,7 +151,7 @@ pub(super) fn new_key() -> String {
 pub(super) fn failure(error: &http::Error) -> Failure {
     match error {
         http::Error::BadUrl { .. } | http::Error::BadRequest(_) => Failure::usage(error.to_string()),
-        http::Error::Unreachable { url, .. } if url == DEV_URL => Failure::unavailable(format!(
+        http::Error::Unreachable { url, .. } if url.starts_with(DEV_URL_PREFIX) => Failure::unavailable(format!(
             "{error}; is a node running there? Start one with `quorate dev`, or name one with --url"
         )),
         http::Error::Unreachable { .. } => {
@@ -495,7 +495,7 @@ mod tests {
     }
 
     #[test]
-    fn dev_is_advised_only_for_the_default_address() {
+    fn dev_is_advised_only_for_its_own_addresses() {
         for (url, is_advised) in [("http://127.0.0.1:8080", true), ("https://10.0.0.1:8080", false)] {
             let text = failure(&http::Error::Unreachable { url: url.into(), reason: "refused".into() }).to_string();
             assert_eq!(text.contains("quorate dev"), is_advised, "{text}");

@@ -127,7 +127,7 @@ async fn a_cluster_that_is_not_there_is_exit_code_3() {
     ];
     for command in commands {
         let arguments: Vec<&str> = command.iter().copied().chain(["--url", &url]).collect();
-        assert_one_line(&run(&arguments).await, 3, &[&url, "Start it"]);
+        assert_one_line(&run(&arguments).await, 3, &[&url, "quorate dev"]);
     }
     assert!(!Path::new(&free).exists() && !dir.path().join("free.part").exists());
 }
