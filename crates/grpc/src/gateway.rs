@@ -44,7 +44,7 @@ impl Gateway {
     ) -> Result<Response<R>, Status> {
         let (metadata, mut extensions, message) = request.into_parts();
         let uri = format!("{path}?{}", query(&message)?);
-        parse(self.send_for(extensions.remove(), Method::GET, &uri, metadata, Vec::new()).await?)
+        parse(self.send(extensions.remove(), Method::GET, &uri, metadata, Vec::new()).await?)
     }
 
     /// Sends a POST request with the message as its body.
@@ -69,22 +69,13 @@ impl Gateway {
             .map_err(|error| invalid(&format!("{}: {}", error.path(), error.inner())))?;
         // Only the body is counted while the route works.
         drop(message);
-        parse(self.send_for(extensions.remove(), method, path, metadata, body).await?)
+        parse(self.send(extensions.remove(), method, path, metadata, body).await?)
     }
 
     /// Sends a request with the metadata of the call as its headers. Returns the headers of the response as metadata.
+    ///
+    /// A node without tokens checks the address of the `client`, and the audit log names it.
     pub async fn send(
-        &self,
-        method: Method,
-        uri: &str,
-        metadata: MetadataMap,
-        body: Vec<u8>,
-    ) -> Result<Response<Bytes>, Status> {
-        self.send_for(None, method, uri, metadata, body).await
-    }
-
-    /// The audit log names the address of the `client`.
-    async fn send_for(
         &self,
         client: Option<ConnectInfo<SocketAddr>>,
         method: Method,

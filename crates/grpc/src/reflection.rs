@@ -45,8 +45,9 @@ pub fn routes(gateway: Gateway, read_timeout: Duration) -> Router {
 /// Checks the token, and gives the stream of requests an end. Tools keep it open, which would delay the stop of a node.
 async fn admit(State((gateway, read_timeout)): State<(Gateway, Duration)>, request: Request, next: Next) -> Response {
     let metadata = MetadataMap::from_headers(request.headers().clone());
+    let client = request.extensions().get().copied();
     // Not HEAD: the body of a refusal has its reason.
-    if let Err(refused) = gateway.send(Method::GET, "/openapi.json", metadata, Vec::new()).await {
+    if let Err(refused) = gateway.send(client, Method::GET, "/openapi.json", metadata, Vec::new()).await {
         return refused.into_http();
     }
     let draining = request.extensions().get::<Draining>().cloned();
