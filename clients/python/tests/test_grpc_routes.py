@@ -71,7 +71,8 @@ def gaps(openapi: Json, pool: DescriptorPool) -> set[str]:
     for name in ("Task", "Document", "Order"):
         # The comment of each call begins with its route.
         source = (PROTO / f"{name.lower()}s.proto").read_text()
-        routes = {call: route for *route, call in re.findall(r"// ([A-Z]+) (/[^\s:]+).*\n +rpc (\w+)", source)}
+        calls = re.findall(r"// ([A-Z]+) (/[^\s:]+).*\n(?: +//.*\n)* +rpc (\w+)", source)
+        routes = {call: route for *route, call in calls}
         for call in pool.FindServiceByName(f"quorate.v1.{name}Service").methods:
             method, path = routes[call.name]
             route = openapi["paths"][path][method.lower()]
