@@ -96,17 +96,21 @@ pub fn of<'a>(entries: &'a [Entry], lineage: &Lineage) -> Vec<&'a Entry> {
     readable(entries).filter(is_in).map(|(entry, _)| entry).collect()
 }
 
-/// The backups that a cluster may delete when they are old. An ancestor may still run, so its latest backup stays, and
-/// all of them stay if it has gone on after the restore. A later backup that cannot be read may be such a one.
+/// The backups that a cluster may delete when they are old. An ancestor may still run, so all its backups stay if it has
+/// gone on after the restore. A later backup that cannot be read may be such a one. Otherwise its latest backup stays
+/// until the cluster has enough of its own.
 pub fn prunable<'a>(entries: &'a [Entry], lineage: &Lineage) -> Vec<&'a Entry> {
     let series = of(entries, lineage);
+    let kept = &series[..series.len().min(KEPT_MIN)];
+    // A backup from before the restore has no ancestors, and no data.
+    let is_own = |of: &Lineage| of.cluster == lineage.cluster && !of.ancestors.is_empty();
+    let has_enough = kept.iter().filter(|entry| entry.lineage.as_ref().is_some_and(is_own)).count() == KEPT_MIN;
     let may_go = |entry: &&Entry| {
         let Some(cluster) = entry.lineage.as_ref().map(|of| of.cluster) else { return false };
         let latest = entries.iter().find(|other| other.lineage.as_ref().is_none_or(|of| of.cluster == cluster));
         cluster == lineage.cluster
-            || latest.is_some_and(|latest| latest != *entry && continues(lineage, &series, latest))
+            || latest.is_some_and(|latest| (has_enough || latest != *entry) && continues(lineage, &series, latest))
     };
-    let kept = &series[..series.len().min(KEPT_MIN)];
     let continued = entries.iter().filter(|entry| continues(lineage, &series, entry) && !kept.contains(entry));
     continued.filter(may_go).collect()
 }

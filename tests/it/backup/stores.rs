@@ -96,10 +96,13 @@ async fn cluster_goes_on_in_the_store_after_several_restores() {
     let [_, b2] = [add(&store, &b).await, add(&store, &b).await];
     let without_backups = restored(&read(&store, &b2).await, 3).await;
     let c = restored(&take(&without_backups).await, 5).await;
-    let [_, c2, c3] = [add(&store, &c).await, add(&store, &c).await, add(&store, &c).await];
+    let c1 = add(&store, &c).await;
+    prune(dir.path(), &store, &c).await;
+    assert_eq!(names(&store).await, [a2, b2, c1], "the last backup of each ancestor stays until the cluster has two");
+    let [c2, c3] = [add(&store, &c).await, add(&store, &c).await];
     assert_eq!(store.find(None).await.expect("one series").name, c3);
     prune(dir.path(), &store, &c).await;
-    assert_eq!(names(&store).await, [a2, b2, c2, c3.clone()], "the last backup of each ancestor stays");
+    assert_eq!(names(&store).await, [c2, c3.clone()], "the backups of the ancestors have the erased people");
     assert_eq!(store.find(None).await.expect("one series").name, c3);
 }
 
@@ -130,10 +133,12 @@ async fn moved_cluster_continues_the_old_one_whose_backups_go_on_during_the_hold
     hold(&a).await;
     let b = restored(&take(&a).await, 7).await;
     let [_, b2, b3] = [add(&store, &b).await, add(&store, &b).await, add(&store, &b).await];
-    let [_, a3] = [add(&store, &a).await, add(&store, &a).await];
+    for _ in 0..2 {
+        add(&store, &a).await;
+    }
     assert_eq!(store.find(None).await.expect("one series").name, b3);
     prune(dir.path(), &store, &b).await;
-    assert_eq!(names(&store).await, [b2, b3, a3], "the latest two of the new cluster stay");
+    assert_eq!(names(&store).await, [b2, b3], "the latest two of the new cluster stay");
 
     hold(&b).await;
     let c = restored(&take(&b).await, 9).await;

@@ -44,7 +44,8 @@ impl Store {
     }
 
     /// Deletes the backups in a cluster's series that were taken more than `keep` ago, and the blocks that only they
-    /// need. The latest two good ones stay, and the last one of each ancestor. Returns the number of deleted backups.
+    /// need. The latest two good ones stay, and the last one of each ancestor until those two are the cluster's own.
+    /// Returns the number of deleted backups.
     /// Records of erasures go after `keep`, once no backup needs them.
     ///
     /// # Errors
