@@ -1,5 +1,8 @@
 //! Connects erasures and retention with the included apps, the store of backups and the configuration.
 
+#[cfg(feature = "program")]
+pub(crate) mod restored;
+
 use crate::{
     cluster::{AppBuilder, StartError},
     config::Config,
@@ -13,7 +16,13 @@ pub(crate) fn register(runtime: AppBuilder, config: &Config) -> Result<AppBuilde
     #[cfg(feature = "shop")]
     let runtime = with_retention(runtime, &config.shop.retention)?;
     let kinds = kinds(&runtime);
-    Ok(if kinds.is_empty() { runtime } else { quorate_erasure::register(runtime, kinds, recorder(config)?) })
+    if kinds.is_empty() {
+        return Ok(runtime);
+    }
+    let recorder = recorder(config)?;
+    #[cfg(feature = "program")]
+    let runtime = restored::register(runtime, &kinds, config);
+    Ok(quorate_erasure::register(runtime, kinds, recorder))
 }
 
 /// The routes of erasures; `None` if nothing can be erased.

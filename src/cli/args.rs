@@ -361,6 +361,11 @@ pub(super) enum BackupCommand {
         #[arg(long)]
         json: bool,
     },
+    /// Let the cluster go on with its `backup.to`, although that has lost the earlier backups
+    AcceptStore {
+        #[command(flatten)]
+        operator: Operator,
+    },
 }
 
 #[derive(Debug, clap::Args)]

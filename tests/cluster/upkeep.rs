@@ -124,6 +124,65 @@ async fn unreadable_backup_shows_in_the_status_the_metrics_and_the_erasures_whil
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lost_store_fails_through_restarts_and_delays_erasures_until_it_is_back_or_accepted() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let store = dir.path().join("store");
+    // The link changes in one step, as a mount does.
+    let mount = |name: &str| {
+        let link = dir.path().join("link");
+        fs::create_dir_all(dir.path().join(name)).expect("a directory");
+        std::os::unix::fs::symlink(name, &link).expect("a link");
+        fs::rename(link, &store).expect("mounted");
+    };
+    let files = |folder: &str| fs::read_dir(dir.path().join(folder)).map_or(0, Iterator::count);
+    mount("first");
+    let to = format!("backup.to={}/", store.display());
+    let cluster = Cluster::start_with(2, &["--set", &to, "--set", "backup.every=500ms"]).await;
+    let node = cluster.node(0);
+    let erasure = async || node.http_get("/admin/v1/erasures").await.json()["data"][0]["status"].clone();
+    let until_failing = async |is_failing: bool| {
+        let metric = format!("\nquorate_backup_failing {}", u8::from(is_failing));
+        wait_until(&format!("the backups fail: {is_failing}"), PATIENCE, || async {
+            status(node).await["backups"]["failure"].is_object() == is_failing
+                && node.http_get("/metrics").await.text().contains(&metric)
+        })
+        .await;
+    };
+    let is_marked = || async { node.http_get("/admin/v1/entities/_catalog/cluster").await.text().contains("/store\"") };
+    wait_until("the catalog has the store", PATIENCE, is_marked).await;
+    until_failing(false).await;
+
+    cluster.nodes().iter().for_each(|node| node.kill9());
+    mount("second");
+    cluster.nodes().iter().for_each(Node::restart);
+    cluster.wait_ready("with an empty store").await;
+    until_status(node, 0, &["scheduled backups FAIL", "has lost this cluster's backups", "backup accept-store"]).await;
+    assert_eq!(
+        node.post("/admin/v1/erasures", &json!({"documents": [{"collection": "carts", "id": "ada"}]}), &[])
+            .await
+            .status,
+        202
+    );
+    let goes_on = || async { files("second/backups") > 3 && files("second/erasures") > 0 };
+    wait_until("the new store gets backups and the record", PATIENCE, goes_on).await;
+    assert!(status(node).await["backups"]["failure"].is_object());
+    assert_eq!(erasure().await, "running");
+
+    mount("first");
+    until_failing(false).await;
+    wait_until("the erasure is done", PATIENCE, || async { erasure().await == "done" }).await;
+    assert_eq!(files("first/erasures"), 1);
+
+    mount("third");
+    until_failing(true).await;
+    let (code, said) = command(cluster.node(1), &["backup", "accept-store"]).await;
+    assert_eq!(code, Some(0), "{said}");
+    until_failing(false).await;
+    mount("fourth");
+    until_failing(true).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shop_that_is_restored_without_its_gateway_charges_cards_once_it_has_the_gateway_again() {
     let gateway = Gateway::open(|_: &Request, _| Fault::None).await.expect("a port");
     let settings: Vec<String> = gateway.settings().iter().map(|setting| format!("--set={setting}")).collect();

@@ -85,6 +85,7 @@ async fn takes_effect(feature: Feature, last: &Node) -> bool {
         Feature::Inspector => crate::http::inspector::rejected_tell_is_recorded(&last.cluster).await,
         Feature::Rollouts => crate::entities::rollouts::declared(&last.cluster).await > 0,
         Feature::GuardedWebhooks => new_endpoint_is_guarded(last).await,
+        Feature::StoreMarks => trials::store_is_marked(last).await,
         Feature::Asks => crate::asks::ask_is_answered(&last.cluster).await,
     }
 }

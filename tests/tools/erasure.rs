@@ -196,6 +196,53 @@ async fn erased_address_is_in_no_file_not_in_postgresql_and_in_no_restored_clust
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cluster_repeats_erasures_once_after_a_restore_without_the_command() {
+    let _turn = shared_turn().await;
+    let dir = tempfile::tempdir().expect("a directory");
+    let (store, file) = (format!("{}/store/", text(dir.path())), text(&dir.path().join("backup.qb")));
+    let start = async |shards: u16| {
+        Embedded::start(1, |_, config| (config.cluster.shards, config.backup.to) = (shards, Some(store.clone()))).await
+    };
+    let erase = async |node: &Node, id: &str| {
+        let request = json!({"documents": [{"collection": "carts", "id": id}]});
+        assert_eq!(node.post("/admin/v1/erasures", &request, &[]).await.status, 202);
+        done_erasure(node).await;
+    };
+    let original = start(2).await;
+    let node = original.node();
+    // The backup has this erasure, and the cart that was written after it.
+    erase(node, "bob").await;
+    for cart in [CART, "/v1/documents/carts/bob"] {
+        assert!(node.put(cart, &json!({"address": MARK})).await.is_success());
+    }
+    succeed(&["backup", &file], node).await;
+    erase(node, "alice").await;
+    original.stop().await;
+
+    let restored = start(3).await;
+    let (node, cluster) = (restored.node(), &restored.nodes[0]);
+    let bytes = bytes::Bytes::from(fs::read(&file).expect("a backup"));
+    cluster.restore(futures::stream::iter([Ok::<_, String>(bytes)])).await.expect("restored");
+    wait_until("the cart is erased", PATIENCE, || async { node.http_get(CART).await.status == 404 }).await;
+    let repetition = done_erasure(node).await;
+    wait_until("the cluster has no further erasures to repeat", PATIENCE, || async {
+        let notes = cluster.suspended_handlers(quorate::cluster::Consistency::Linearizable).await;
+        !notes.iter().any(|note| note.contains("erasures"))
+    })
+    .await;
+
+    // The command finds the same repetition.
+    assert!(node.put(CART, &json!({"address": "2 New Road"})).await.is_success());
+    let answer = succeed(&["restore", &file], node).await;
+    let ids: Vec<&Value> = answer["erasure_ids"].as_object().expect("the ids").values().collect();
+    assert_eq!(ids, [&json!([repetition["id"]])]);
+    for cart in [CART, "/v1/documents/carts/bob"] {
+        assert_eq!(node.http_get(cart).await.status, 200, "{cart}");
+    }
+    restored.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_fails_and_names_an_erased_order_that_is_open_again() {
     let _turn = shared_turn().await;
     let dir = tempfile::tempdir().expect("a directory");

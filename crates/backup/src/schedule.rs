@@ -88,16 +88,31 @@ struct Schedule<'a> {
 }
 
 impl Schedule<'_> {
-    /// Takes a backup if one is due, and prunes the store. Returns the problem that an operator must solve.
+    /// Takes a backup if one is due, checks that the store has the earlier ones, and prunes it. Returns the problem that an
+    /// operator must solve.
     async fn turn(&mut self) -> Option<String> {
-        let (lineage, prune_at) = match self.take_if_due().await {
+        let (lineage, own_latest) = match self.take_if_due().await {
             Ok(latest) => latest,
             Err(error) => {
                 tracing::warn!(%error, "a scheduled backup failed; trying again soon");
                 return Some(error.to_string());
             }
         };
-        let problems = self.prune(&lineage, prune_at).await.unwrap_or_else(|error| vec![error]);
+        let marked = self.store.advance_mark(self.cluster, &lineage).await;
+        // The report follows the mark, so the loss of a backup that the status has shown is always noticed.
+        if let Some(taken_at) = own_latest {
+            self.report_backup(taken_at).await;
+        }
+        // A store that is not the marked one has none of the marked backups.
+        let may_prune = matches!(marked, Ok(true) | Err(Error::Lost { .. }));
+        let mut problems = Vec::new();
+        if may_prune {
+            problems = self.prune(&lineage, own_latest.unwrap_or(UNIX_EPOCH)).await.unwrap_or_else(|error| vec![error]);
+        }
+        if let Err(error) = marked {
+            tracing::warn!(%error, "the earlier backups were not found in the store; trying again soon");
+            return Some(format!("new backups are taken, but {error}"));
+        }
         let error = problems.first()?;
         tracing::warn!(%error, problems = problems.len(), "the store of backups cannot be pruned; trying again soon");
         let others = if problems.len() > 1 { " (and other files)" } else { "" };
@@ -105,7 +120,7 @@ impl Schedule<'_> {
     }
 
     /// Returns the cluster's lineage, and the time of its own latest backup. Old backups go only after a new one.
-    async fn take_if_due(&self) -> Result<(Lineage, SystemTime), Error> {
+    async fn take_if_due(&self) -> Result<(Lineage, Option<SystemTime>), Error> {
         let Self { cluster, store, options, .. } = *self;
         let lineage = cluster.lineage().await.map_err(|error| Error::Unreadable(error.to_string()))?;
         // A backup that this cluster took before its restore is empty, and does not count.
@@ -114,25 +129,28 @@ impl Schedule<'_> {
         let latest =
             store.latest_of(&lineage).await?.filter(|entry| !entry.lineage.as_ref().is_some_and(is_before_restore));
         if let Some(Entry { stored: latest, lineage: of, .. }) = latest {
-            let taken_at = latest.taken_at.duration_since(UNIX_EPOCH).unwrap_or_default();
             // Another node may have taken it.
-            cluster.upkeep().report_backup(u64::try_from(taken_at.as_millis()).unwrap_or(u64::MAX)).await;
+            self.report_backup(latest.taken_at).await;
             if SystemTime::now().duration_since(latest.taken_at).unwrap_or_default() < options.every {
                 let is_own = of.is_some_and(|of| of.cluster == lineage.cluster);
-                return Ok((lineage, if is_own { latest.taken_at } else { UNIX_EPOCH }));
+                return Ok((lineage, is_own.then_some(latest.taken_at)));
             }
         }
         let backup = cluster.backup().await.map_err(|error| Error::Unreadable(error.to_string()))?;
         let added = store.add(backup.unreported().into_stream()).await?;
         let header = &added.contents.header;
-        cluster.upkeep().report_backup(header.taken_at_ms).await;
         tracing::info!(
             name = added.name,
             bytes = added.contents.bytes,
             new_bytes = added.new_bytes,
             "took a scheduled backup"
         );
-        Ok((header.lineage(), UNIX_EPOCH + Duration::from_millis(header.taken_at_ms)))
+        Ok((header.lineage(), Some(UNIX_EPOCH + Duration::from_millis(header.taken_at_ms))))
+    }
+
+    async fn report_backup(&self, taken_at: SystemTime) {
+        let taken_at = taken_at.duration_since(UNIX_EPOCH).unwrap_or_default();
+        self.cluster.upkeep().report_backup(u64::try_from(taken_at.as_millis()).unwrap_or(u64::MAX)).await;
     }
 
     /// Returns the problems. A pruning reads all manifests and lists all blocks, so it is not repeated without a reason.

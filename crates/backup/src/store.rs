@@ -1,6 +1,7 @@
 //! The contents of a store.
 
 mod erasures;
+mod mark;
 mod pruning;
 
 pub use erasures::Erased;
@@ -86,6 +87,18 @@ pub enum Error {
         owner: String,
         /// The id of the cluster that was refused.
         cluster: String,
+    },
+    /// The store no longer has the backups that the cluster has last seen in it.
+    #[error(
+        "{store} has lost this cluster's backups, such as {backup}, so erasures wait: mount the store on all nodes, or \
+         keep the new one with `{program} backup accept-store`",
+        program = quorate_telemetry::__private::program::name()
+    )]
+    Lost {
+        /// The directory or S3 URL of the store.
+        store: String,
+        /// The name of the latest of those backups.
+        backup: String,
     },
     /// The store has no single latest backup: see [`Store::series`].
     #[error("{store} has the backups of several clusters: {clusters}")]

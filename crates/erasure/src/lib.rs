@@ -21,11 +21,13 @@
 mod entity;
 mod job;
 mod kind;
+mod repetition;
 mod request;
 mod routes;
 mod view;
 
 pub use kind::{Field, Kind, Kinds, Mode, Outcome};
+pub use repetition::Repetition;
 
 use futures::future::BoxFuture;
 use quorate_entity::EntityKey;

@@ -36,7 +36,7 @@ use std::collections::BTreeMap;
 /// The settings from which the [`Delays`] follow.
 const DELAY_SETTINGS: [&str; 4] = ["shard.idempotency_retention", "storage.purge_after", "backup.every", "backup.keep"];
 
-const ROUTE: &str = "/admin/v1/erasures";
+pub const ROUTE: &str = "/admin/v1/erasures";
 
 /// The fields of a request depend on the kinds.
 type Body = Map<String, Value>;

@@ -57,6 +57,7 @@ features! {
     KeysWithoutHooks = 7, "an idempotency key that ignores the hooks of its tasks";
     RunWorkers = 7, "the list of the workers of workflows and actors";
     GuardedWebhooks = 7, "the check of each address that a webhook dials";
+    StoreMarks = 7, "the record of the backups that a store must have";
     Asks = 7, "an ask from one entity to another";
 }
 

@@ -45,8 +45,8 @@ pub mod __private {
     pub use crate::{
         admission::{add_change, as_one_request, begin_long_wait, may_have_changed, memory, remove_change},
         catalog::{
-            BackupFailure, CertificateKind, Choice, KnownTokens, SettingDifference, SharedSettings, StoredToken,
-            TokenChange, TokenEntry, TokenRefusal,
+            BackupFailure, CertificateKind, Choice, KnownTokens, SettingDifference, SharedSettings, StoreMark,
+            StoredToken, TokenChange, TokenEntry, TokenRefusal,
         },
         cluster::{
             lists::Searched,

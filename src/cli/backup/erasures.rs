@@ -1,7 +1,6 @@
-//! Repeats the erasures that a restored backup lacks.
+//! Requests the repetition of each erasure that a restored backup lacks, and waits for it.
 //!
-//! Invariant: no erasure takes effect twice, because a document may have been written again since. The restored cluster
-//! knows the erasures that its backup had, and a repetition has the same id each time.
+//! The cluster begins those in its own `backup.to` by itself. The command can also read other stores.
 
 use super::{
     Failure, go_on,
@@ -14,7 +13,7 @@ use crate::cli::{
 use quorate_backup::{Erased, Error};
 use quorate_client::node::{Client, segment};
 use quorate_runtime::cluster::backup::BackupHeader;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
@@ -120,15 +119,15 @@ async fn knows(client: &Client, id: &str) -> Result<bool, Failure> {
 
 /// Returns the id of the repetition.
 async fn begin(client: &Client, erased: &Erased) -> Result<String, Failure> {
-    let entities: Vec<Value> =
-        erased.entities.iter().map(|key| json!({"type": &*key.entity_type, "id": &*key.id})).collect();
-    // A record can be replaced by one with more entities.
-    let key = format!("restore-{}-{}-{}-{}", erased.cluster, erased.erasure, erased.part, entities.len());
-    // The backup lacks the shipments that came after it, so a repetition cannot wait for them.
-    let body = json!({"entities": entities, "unshipped": true});
+    let repetition = crate::erasure::restored::repetition(erased);
+    let key = repetition.key();
     let headers = [("idempotency-key", key.as_str())];
-    let response = client.post(ERASURES, &body, &headers).await.map_err(|error| failure(&error))?;
-    Ok(accept(&client.url(), ERASURES, &response)?["id"].as_str().unwrap_or_default().to_owned())
+    let response = client.post(ERASURES, &repetition.request(), &headers).await.map_err(|error| failure(&error))?;
+    let has_begun_before = response.json()["code"] == "idempotency-key-reused";
+    if !has_begun_before {
+        accept(&client.url(), ERASURES, &response)?;
+    }
+    Ok(repetition.id())
 }
 
 /// An erasure that is `waiting` has done all that it can, and goes on by itself.

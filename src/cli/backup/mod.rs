@@ -34,7 +34,10 @@ use part::Part;
 use quorate_backup::{Added, Check, Contents, Entry, Store};
 use quorate_client::node::{Answer, Client, Download, Error};
 use quorate_http::time::rfc3339;
-use quorate_runtime::cluster::backup::{BackupHeader, DamagedBackup};
+use quorate_runtime::{
+    __private::StoreMark,
+    cluster::backup::{BackupHeader, DamagedBackup},
+};
 use serde_json::{Value, json};
 use source::Source;
 use std::{
@@ -50,11 +53,15 @@ const ERROR_TRAILER: &str = "quorate-backup-error";
 /// Pause between two updates of the progress line.
 const REDRAW_PAUSE: Duration = Duration::from_millis(250);
 
-/// `quorate backup FILE|STORE`, `quorate backup list`, `quorate backup verify`
+/// `quorate backup FILE|STORE`, `quorate backup list`, `quorate backup verify`, `quorate backup accept-store`
 pub(super) async fn backup(args: &args::Backup) -> Result<(), Failure> {
     let to = match (&args.command, &args.to) {
         (Some(BackupCommand::List { store, json }), _) => return list(store, *json).await,
         (Some(BackupCommand::Verify { source, json }), _) => return verify(source, *json).await,
+        (Some(BackupCommand::AcceptStore { operator }), _) => {
+            let said = "the store in `backup.to` is accepted: its failure clears within about a minute";
+            return accept_setting(operator, StoreMark::SETTING, said).await;
+        }
         (None, Some(to)) => to,
         // clap has refused this.
         (None, None) => return Ok(()),
@@ -114,7 +121,10 @@ async fn verify(source: &BackupSource, json: bool) -> Result<(), Failure> {
 pub(super) async fn restore(args: &args::Restore) -> Result<(), Failure> {
     let (summary, mut answer) = match (&args.source, &args.accept) {
         (Some(source), _) => put_back(args, source).await?,
-        (None, Some(key)) => return accept_setting(&args.operator, key).await,
+        (None, Some(key)) => {
+            let said = format!("this cluster's `{key}` is accepted: no work waits for it");
+            return accept_setting(&args.operator, key, &said).await;
+        }
         // clap has refused this.
         (None, None) => return Ok(()),
     };
@@ -130,12 +140,12 @@ pub(super) async fn restore(args: &args::Restore) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn accept_setting(operator: &args::Operator, key: &str) -> Result<(), Failure> {
+async fn accept_setting(operator: &args::Operator, key: &str, said: &str) -> Result<(), Failure> {
     let answer = review::accept_setting(&client(&operator.target).await?, key).await?;
     if operator.json {
         return output::answer(&answer.to_string());
     }
-    output::answer(&format!("this cluster's `{key}` is accepted: no work waits for it"))
+    output::answer(said)
 }
 
 fn print_restored(summary: &Summary, answer: &Value) -> Result<(), Failure> {

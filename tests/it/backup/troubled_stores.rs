@@ -142,6 +142,26 @@ async fn each_new_schedule_reports_a_problem_until_it_is_solved_although_no_back
 }
 
 #[tokio::test]
+async fn store_may_lose_its_latest_backup_and_a_cluster_may_change_its_store() {
+    let ((dir, first), (_other_dir, second), cluster) = (store(), store(), original().await);
+    let [older, latest] = [add(&first, &cluster).await, add(&first, &cluster).await];
+    let until_marked = async |store: &Store, expected: &[&String]| {
+        let schedule = tokio::spawn(quorate_backup::run((*cluster).clone(), store.clone(), Options::default()));
+        wait_until("the catalog has the latest backups", PATIENCE, || async {
+            let mark = cluster.upkeep().latest_status().await.store;
+            mark.is_some_and(|mark| mark.backups.iter().eq(expected.iter().copied()))
+        })
+        .await;
+        schedule.abort();
+        assert_eq!(cluster.upkeep().latest_status().await.backups.failure, None);
+    };
+    until_marked(&first, &[&latest, &older]).await;
+    fs::remove_file(dir.path().join("backups").join(&latest)).expect("removed");
+    until_marked(&first, &[&older]).await;
+    until_marked(&second, &[&add(&second, &cluster).await]).await;
+}
+
+#[tokio::test]
 async fn files_belong_to_the_owner_of_the_store() {
     let ((dir, store), cluster) = (store(), original().await);
     // Only root can give the store to another user.

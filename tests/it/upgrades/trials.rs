@@ -10,6 +10,7 @@ use quorate::{
     Entity,
     entity::{Context, Decision, Effect, Task},
 };
+use quorate_runtime::__private::StoreMark;
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicU64, Ordering};
 use tower::ServiceExt as _;
@@ -51,6 +52,12 @@ pub async fn oldest_letter_outlives_failed_tasks(node: &Node) -> bool {
 pub async fn erasure_takes_unshipped(node: &Node) -> bool {
     let request = json!({"customer_id": "nobody", "unshipped": true});
     ask_shop(node, "POST", "/admin/v1/erasures", request).await["status"] == "running"
+}
+
+pub async fn store_is_marked(node: &Node) -> bool {
+    let upkeep = node.cluster.upkeep();
+    upkeep.report_store(StoreMark { name: "/mnt/backups".into(), backups: vec!["first".into()] }).await;
+    upkeep.latest_status().await.store.is_some()
 }
 
 /// A cancelled call may leave an endpoint behind, which gets no event.

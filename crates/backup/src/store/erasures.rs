@@ -49,6 +49,14 @@ impl Erased {
         records
     }
 
+    /// Like [`Erased::after`], for the backup from which the cluster with this lineage was restored.
+    pub fn after_restore(mut records: Vec<Self>, lineage: &Lineage) -> Vec<Self> {
+        // The time of a backup matters only for the records of its own cluster.
+        records.retain(|erased| erased.cluster != lineage.cluster && erased.is_needed_for(lineage, UNIX_EPOCH));
+        records.sort_by_key(|erased| erased.recorded_at);
+        records
+    }
+
     /// True if a backup of this cluster, from this time, may have the entities as they were before the erasure.
     fn is_needed_for(&self, lineage: &Lineage, taken_at: SystemTime) -> bool {
         let is_related = |cluster: &ClusterId| *cluster == lineage.cluster || lineage.ancestors.contains_key(cluster);
@@ -64,6 +72,9 @@ impl Erased {
 impl Store {
     /// Durably records that an erasure has changed these entities. Call this after it has, and before it counts as done.
     /// A later record of the same erasure and part replaces this one.
+    ///
+    /// # Errors
+    /// [`Error::Lost`] if the record is not beside the cluster's earlier backups, which still have the entities.
     pub async fn record_erasure(
         &self,
         cluster: &Cluster,
@@ -80,7 +91,10 @@ impl Store {
             recorded_at: SystemTime::now(),
             entities: entities.to_vec(),
         };
-        self.put_erased(&erased).await
+        let checked = self.check_mark(cluster).await;
+        // A new store may have backups from before this erasure, too, so it gets the record in any case.
+        self.put_erased(&erased).await?;
+        checked
     }
 
     pub(crate) async fn put_erased(&self, erased: &Erased) -> Result<(), Error> {

@@ -25,7 +25,7 @@ use futures::{Stream, StreamExt, stream};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use quorate_runtime::{
-    __private::SettingDifference,
+    __private::{SettingDifference, StoreMark},
     cluster::backup::{BackupId, BrokenOff, RestoreError, RestoredBackup, SECTION_BYTES_MAX},
 };
 use serde::Serialize;
@@ -96,7 +96,7 @@ fn file_response(file: impl Stream<Item = Result<Bytes, BrokenOff>> + Send + 'st
 /// that was backed up. Responds once all data is restored and available. Until then, all other requests are refused
 /// with 503 `restoring`. If the request is interrupted, send the same backup again, to any node: it
 /// continues where it stopped. A different backup replaces the first one. An `Idempotency-Key` is
-/// accepted but not needed.
+/// accepted but not needed. A cluster with `backup.to` then repeats the erasures that the backup lacks, in the background.
 #[utoipa::path(
     post, operation_id = "restore_backup", path = "/admin/v1/restore", tag = "administration",
     params(KeyHeader),
@@ -144,6 +144,8 @@ pub async fn restore(
 ///
 /// After a restore into a cluster with another `gateway.kind`, payments wait until the nodes have the old value, or
 /// until this request. Repeating it changes nothing. A setting for which no work can wait gets 404.
+///
+/// The key `backup.to` accepts a store that has lost this cluster's backups, as `quorate backup accept-store` does.
 #[utoipa::path(
     delete, operation_id = "accept_restore_difference", path = "/admin/v1/restore/differences/{key}", tag = "administration",
     params(("key" = String, Path, description = "The key of the setting", example = "gateway.kind")),
@@ -157,7 +159,7 @@ pub async fn accept_difference(
 ) -> Result<Json<AcceptedSetting>, Problem> {
     Params::none(&uri)?;
     conditions.refuse_version("a setting has no version")?;
-    if !api.cluster.shared_settings().is_pinned(&key) {
+    if key != StoreMark::SETTING && !api.cluster.shared_settings().is_pinned(&key) {
         let key: String = key.chars().take(64).collect();
         return Err(Problem::new(
             Code::NotFound,

@@ -6,7 +6,9 @@
 
 use crate::{
     caller::{AskError, AskOptions, Caller, founded},
-    catalog::{CATALOG_ID, Catalog, Command, RestoredChange, SettingDifference, SharedSettings, ShortFingerprints},
+    catalog::{
+        CATALOG_ID, Catalog, Command, RestoredChange, SettingDifference, SharedSettings, ShortFingerprints, StoreMark,
+    },
     request::{Consistency, Unavailable},
     routing::InCluster,
 };
@@ -16,9 +18,13 @@ use futures::future::BoxFuture;
 pub struct RestoredSettings<'a>(pub &'a Caller);
 
 impl RestoredSettings<'_> {
-    /// Does nothing if no work waits for the setting.
+    /// Does nothing if no work waits for the setting. For `backup.to`, it accepts the store as it is now.
     pub async fn accept(&self, key: &str) -> Result<(), Unavailable> {
-        if founded(&self.0.member).await?.later.unaccepted.contains_key(key) {
+        let view = founded(&self.0.member).await?;
+        if key == StoreMark::SETTING && view.later.upkeep.store.is_some() {
+            self.change(RestoredChange::Accept(key.to_owned())).await?;
+            tracing::warn!("an operator has accepted the store in `{key}` as it is now");
+        } else if view.later.unaccepted.contains_key(key) {
             self.change(RestoredChange::Accept(key.to_owned())).await?;
             tracing::warn!("an operator has accepted that `{key}` differs from the restored backup's value");
         }

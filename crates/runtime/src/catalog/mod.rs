@@ -33,4 +33,4 @@ pub use restored_settings::{RestoredChange, ShortFingerprints};
 pub use shared_settings::{SettingDifference, SharedSettings};
 pub use tokens::{KnownTokens, StoredToken, TokenChange, TokenEntry, TokenRefusal};
 pub use types::{Incarnation, LogEnd, Member, Placement, Start};
-pub use upkeep::{BackupFailure, CertificateEnds, CertificateKind, Report};
+pub use upkeep::{BackupFailure, CertificateEnds, CertificateKind, Report, StoreMark};

@@ -11,7 +11,7 @@
 //! original's fingerprint, so a second restore does not hide the difference.
 
 use super::{
-    Later,
+    Later, StoreMark,
     agreements::{Agreements, Fingerprints},
 };
 use serde::{Deserialize, Serialize};
@@ -74,6 +74,7 @@ impl Later {
                 self.forget_equal_settings();
                 self.forget_backups();
             }
+            RestoredChange::Accept(key) if key == StoreMark::SETTING => self.forget_store(),
             RestoredChange::Accept(key) => {
                 self.unaccepted.remove(key);
             }

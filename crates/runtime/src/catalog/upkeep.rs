@@ -21,6 +21,23 @@ pub struct Upkeep {
     pub backup_failure: Option<BackupFailure>,
     /// A member without certificates has no entry.
     pub certificates: BTreeMap<NodeId, CertificateEnds>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub store: Option<StoreMark>,
+}
+
+/// Identifies the store of scheduled backups by its contents. A store with this name that has none of these backups is
+/// another one, or was emptied.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoreMark {
+    /// The value of `backup.to`, without a final slash.
+    pub name: String,
+    /// The names of the cluster's latest backups there.
+    pub backups: Vec<String>,
+}
+
+impl StoreMark {
+    /// The setting that names the store. An operator who accepts it makes the cluster forget its mark.
+    pub const SETTING: &str = "backup.to";
 }
 
 /// The purpose of a certificate.
@@ -56,6 +73,8 @@ pub enum Report {
     Schedule(Option<BackupFailure>),
     /// All certificates that a member uses.
     Certificates(NodeId, CertificateEnds),
+    /// The latest backups in the store. It needs `Feature::StoreMarks`.
+    Store(StoreMark),
 }
 
 impl Upkeep {
@@ -86,6 +105,7 @@ impl Upkeep {
             Report::Certificates(node, ends) => {
                 self.certificates.insert(*node, ends.clone());
             }
+            Report::Store(mark) => self.store = Some(mark.clone()),
         }
     }
 }
@@ -96,6 +116,11 @@ impl Later {
         let upkeep = Arc::make_mut(&mut self.upkeep);
         upkeep.last_backup_ms = None;
         upkeep.backup_failure = None;
+        upkeep.store = None;
+    }
+
+    pub(super) fn forget_store(&mut self) {
+        Arc::make_mut(&mut self.upkeep).store = None;
     }
 }
 
@@ -133,7 +158,8 @@ mod tests {
     fn reports_are_stored_and_read_again() {
         let mut later = Tail(Later::default());
         let ends = CertificateEnds::from([(CertificateKind::Links, 7), (CertificateKind::Https, 8)]);
-        for report in [Report::Certificates(NodeId(2), ends), Report::Schedule(Some(failure(1, "full")))] {
+        let store = Report::Store(StoreMark { name: "/mnt/backups".into(), backups: vec!["first".into()] });
+        for report in [Report::Certificates(NodeId(2), ends), Report::Schedule(Some(failure(1, "full"))), store] {
             Arc::make_mut(&mut later.upkeep).apply(&report);
         }
         later.unaccepted.insert("gateway.kind".into(), Some(9));

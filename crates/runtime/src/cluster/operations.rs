@@ -158,6 +158,8 @@ impl Cluster {
     /// The log names the shared settings that differ from those of the backup. If `gateway.kind` is among them, payments
     /// wait until the nodes have the old value, or until [`Cluster::accept_setting`] is called.
     ///
+    /// A cluster with `backup.to` then repeats the erasures that the backup lacks, in the background.
+    ///
     /// # Errors
     /// [`RestoreError`].
     pub async fn restore<E: Display>(
@@ -169,6 +171,8 @@ impl Cluster {
 
     /// Accepts that this cluster has another value of a setting than the backup from which it was restored. After a
     /// restore with another `gateway.kind`, payments wait for this call. It does nothing if no work waits for the setting.
+    ///
+    /// With the key `backup.to`, it accepts a store that has lost this cluster's backups.
     ///
     /// # Errors
     /// The catalog has no quorum.

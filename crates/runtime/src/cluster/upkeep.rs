@@ -4,8 +4,10 @@ use super::{Cluster, certificates::Certificates};
 use crate::{
     backup::report_backup,
     caller::{CATALOG_WAIT, report},
-    catalog::{BackupFailure, CertificateKind, Report, SettingDifference, SharedSettings, View},
+    catalog::{BackupFailure, CertificateKind, Report, SettingDifference, SharedSettings, StoreMark, View},
     clock::ClusterClock,
+    features::Feature,
+    owner::OtherShards as _,
     request::Consistency,
     routing::InCluster,
 };
@@ -22,6 +24,8 @@ const ERROR_CHARS_MAX: usize = 500;
 pub struct UpkeepStatus {
     /// The outcomes of the backups.
     pub backups: BackupStatus,
+    /// `None` until a store has a backup of this cluster, and after an operator has accepted a new store.
+    pub store: Option<StoreMark>,
     /// The certificates of all members.
     pub certificates: Vec<CertificateStatus>,
     /// The pinned settings that differ from those of the restored backup.
@@ -106,6 +110,15 @@ impl Upkeep<'_> {
         report(member, Report::Schedule(failure)).await;
     }
 
+    /// Records the latest backups in the store. It does nothing until all members can read the record.
+    pub async fn report_store(&self, mark: StoreMark) {
+        if let Some(member) = &self.member
+            && member.router.supports(Feature::StoreMarks)
+        {
+            report(member, Report::Store(mark)).await;
+        }
+    }
+
     fn status_in(&self, view: &View) -> UpkeepStatus {
         let upkeep = &view.later.upkeep;
         let every = *self.backup_interval.0.lock();
@@ -114,6 +127,7 @@ impl Upkeep<'_> {
         let backups = BackupStatus { every, last_ms: upkeep.last_backup_ms, failure };
         UpkeepStatus {
             backups,
+            store: upkeep.store.clone(),
             certificates: self.certificates_in(view),
             unaccepted_settings: self.settings.differences_from(&view.later.unaccepted, view),
         }
