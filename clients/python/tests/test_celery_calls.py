@@ -70,10 +70,9 @@ def test_other_lists_and_dicts_stay_two_arguments(lab, function, form):
 @pytest.mark.parametrize(
     ("function", "form"), [(untyped, ([1, 2], {})), (anything, ([7], {"erase": False})), (typed, ([7], {"erse": 0}))]
 )
-def test_an_ambiguous_call_keeps_its_meaning_and_warns(lab, function, form):
-    with pytest.warns(UserWarning, match="ambiguous") as caught:
-        assert outcome(lab, function, form) == list(form)
-    assert __file__ in [warning.filename for warning in caught]
+def test_an_ambiguous_call_is_refused(lab, function, form):
+    with pytest.raises(TypeError, match="ambiguous"):
+        outcome(lab, function, form)
 
 
 def test_each_option_of_celerys_apply_async_exists_or_names_its_replacement():

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from typing import Any
 
 from ..values.parameters import Arguments, Parameters
@@ -57,9 +56,8 @@ def celery_arguments(name: str, parameters: Parameters, positional: tuple[Any, .
         return args, kwargs
     if fits_celery or not fits_as_two:
         parameters.check(positional, {})
-        warnings.warn(
-            f"this call of `{name}.apply_async` is ambiguous: it passes its two values as two arguments; "
-            "write args=[first, second] to keep that, or args=first, kwargs=second for Celery's meaning",
-            stacklevel=3,
+        raise TypeError(
+            f"this call of `{name}.apply_async` is ambiguous; write args=[first, second] for two arguments, "
+            "or args=first, kwargs=second for Celery's meaning"
         )
     return None
