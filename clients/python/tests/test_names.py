@@ -2,11 +2,15 @@
 
 import functools
 import importlib
+import itertools
+import json
+import subprocess
 import sys
 import types
 
 import pytest
 
+from conftest import BINARY, one_node
 from quorate_client import Actor, NotFoundError, Quorate
 from quorate_client.errors import DeclarationError
 from quorate_client.testing.node import node_in_memory
@@ -108,13 +112,23 @@ def test_a_module_may_be_reloaded_but_cannot_repeat_a_name(tmp_path, monkeypatch
 class Deploys:
     """Registers programs at one node, as their workers do when they start."""
 
-    def __init__(self, url, monkeypatch):
-        self.app = Quorate(url)
+    def __init__(self, url, monkeypatch, admin_token=None):
+        self.app = Quorate(url, token=admin_token)
+        self._url = url
+        self._token = admin_token
+        self._numbers = itertools.count()
         self._monkeypatch = monkeypatch
+
+    def limit_to(self, *scopes):
+        """Gives the later workers a token with these scopes."""
+        name = f"worker-{next(self._numbers)}"
+        command = [BINARY, "tokens", "create", name, "--role=write", "--json", *(f"--only={one}" for one in scopes)]
+        options = [f"--url={self._url}", f"--token={self.app.token}"]
+        self._token = json.loads(subprocess.run([*command, *options], check=True, capture_output=True).stdout)["token"]
 
     async def start(self, *, queues=(), **modules):
         """Each module is a list of lines. `job(name)` makes a function of that module."""
-        app, shared = Quorate(self.app.nodes), {}
+        app, shared = Quorate(self._url, token=self._token), {}
         with self._monkeypatch.context() as patch:
             for name, lines in modules.items():
                 module = types.ModuleType(name)
@@ -139,11 +153,33 @@ async def deploys(monkeypatch):
         await deploys.app.close()
 
 
+@pytest.fixture
+async def guarded(monkeypatch, tmp_path):
+    """Like `deploys`, at a node with tokens."""
+    token = "0123456789abcdef" * 4
+    (tmp_path / "token").write_text(token)
+    with one_node(tmp_path, f"http.tokens=admin:admin:{tmp_path}/token") as node:
+        deploys = Deploys(node.urls[0], monkeypatch, token)
+        yield deploys
+        await deploys.app.close()
+
+
+QUEUES = ["default", "money", "books", "eu", "us", "blog", "night"]
+SCOPES = {"no scopes": [], "all queues": ["queues:*"], "named queues": [f"queues:{queue}" for queue in QUEUES]}
+
+
+@pytest.fixture(params=SCOPES)
+def scoped(request, guarded):
+    """Schedules follow the code, whether or not the token covers the declarations."""
+    guarded.limit_to(*SCOPES[request.param])
+    return guarded
+
+
 def every(function, queue="default", name=None):
     return f"app.every('1h', name={name!r})(app.task(queue={queue!r})(job({function!r})))"
 
 
-async def test_a_deploy_deletes_the_schedules_that_have_left_the_code(deploys):
+async def test_a_deploy_deletes_the_schedules_that_have_left_the_code(scoped):
     other = "app.task(job('other'))"
     for lines, expected in [
         ([other, every("bill", name="old")], {"old": "default"}),
@@ -151,37 +187,68 @@ async def test_a_deploy_deletes_the_schedules_that_have_left_the_code(deploys):
         ([other, every("charge")], {"charge": "default"}),
         ([other, every("charge", "money")], {"charge": "money"}),
         ([other, "app.every('1h')(app.workflow(job('books')))"], {"books": "books"}),
+        (["app.workflow(job('books'))"], {}),
+        ([other, every("report", "night")], {"report": "night"}),
         ([other], {}),
         ([every("bill", "money")], {"bill": "money"}),
         ([every("renamed", "money")], {"renamed": "money"}),
     ]:
-        await deploys.start(shop=lines)
-        assert await deploys.schedules() == expected
+        await scoped.start(shop=lines)
+        assert await scoped.schedules() == expected
 
 
-async def test_a_worker_keeps_the_schedules_that_it_cannot_judge(deploys):
-    await deploys.start(tasks=[every("first")])
+async def test_a_worker_keeps_the_schedules_that_it_cannot_judge(scoped):
+    await scoped.start(tasks=[every("first")])
     for _ in range(2):
-        await deploys.start(tasks=[every("second")])
+        await scoped.start(tasks=[every("second")])
     for region in ("eu", "us", "us"):
-        await deploys.start(regions=[every("sync", region, name=region)], queues=[region])
+        await scoped.start(regions=[every("sync", region, name=region)], queues=[region])
     report = ["shared['report'] = app.task(job('report'))"]
-    await deploys.start(reports=report, times=["app.every('1h')(shared['report'])"])
-    await deploys.start(reports=report)
-    assert set(await deploys.schedules()) == {"first", "second", "eu", "us", "report"}
-    await deploys.start(reports=report, times=[])
-    assert "report" not in await deploys.schedules()
+    await scoped.start(reports=report, times=["app.every('1h')(shared['report'])"])
+    await scoped.start(reports=report)
+    assert set(await scoped.schedules()) == {"first", "second", "eu", "us", "report"}
+    await scoped.start(reports=report, times=[])
+    assert "report" not in await scoped.schedules()
 
 
-async def test_a_program_cannot_replace_the_schedule_of_another(deploys):
-    await deploys.start(shop=[every("cleanup")])
+async def test_a_program_cannot_replace_the_schedule_of_another(scoped):
+    await scoped.start(shop=[every("cleanup")])
     for lines in [every("cleanup", "blog"), "app.task(job('post'))"], [every("sweep", name="cleanup")]:
         with pytest.raises(DeclarationError, match="`cleanup` belongs to another program"):
-            await deploys.start(blog=lines)
-    assert await deploys.schedules() == {"cleanup": "default"}
-    await deploys.start(moved=[every("cleanup")])
-    await deploys.start(moved=[every("cleanup", "night")])
-    assert await deploys.schedules() == {"cleanup": "night"}
+            await scoped.start(blog=lines)
+    assert await scoped.schedules() == {"cleanup": "default"}
+    await scoped.start(moved=[every("cleanup")])
+    await scoped.start(moved=[every("cleanup", "night")])
+    assert await scoped.schedules() == {"cleanup": "night"}
+
+
+async def test_a_worker_without_the_declarations_keeps_the_schedule_of_an_operator(guarded):
+    task = {"queue": "money", "payload": {"task": "bill"}}
+    await guarded.app.schedules.put("extra", {"every": "1h", "task": task})
+    guarded.limit_to("queues:mon*")
+    for name in ("old", "new"):
+        await guarded.start(shop=[every("bill", "money", name)])
+    assert set(await guarded.schedules()) == {"extra", "new"}
+
+
+async def test_a_declared_rate_needs_the_scope_of_the_declarations(guarded):
+    lines = ["app.task(queue='mail', rate='5/s')(job('send'))", "app.task(job('other'))"]
+    await guarded.app.queues.configure("mail", rate_per_second=1)
+    guarded.limit_to("queues:*")
+    with pytest.raises(DeclarationError, match=r"needs the scope `documents:quorate\.declarations`"):
+        await guarded.start(shop=lines)
+    await guarded.start(shop=lines, queues=["default"])
+    assert (await guarded.app.queues.get("mail"))["rate_per_second"] == 1
+    guarded.limit_to("queues:*", "documents:quorate.declarations")
+    await guarded.start(shop=lines)
+    assert (await guarded.app.queues.get("mail"))["rate_per_second"] == 5
+
+
+async def test_a_former_queue_outside_the_scopes_does_not_keep_a_renamed_schedule(guarded):
+    await guarded.start(shop=["app.task(queue='mail', rate='5/s')(job('send'))", every("bill", "money", "old")])
+    guarded.limit_to("queues:money", "documents:quorate.declarations")
+    await guarded.start(shop=["app.task(queue='money')(job('send'))", every("bill", "money", "new")])
+    assert await guarded.schedules() == {"new": "money"}
 
 
 async def test_a_stored_schedule_that_skips_missed_times_gets_the_default(deploys):

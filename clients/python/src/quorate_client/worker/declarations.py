@@ -3,18 +3,16 @@
 Each module with tasks has a document. It has the queues, the rate and the schedules of each task, and the queues that
 the task had before. The module tells a task from one with the same name in another program. Programs may also have
 modules with the same name, so a worker replaces or deletes a schedule only if `_is_own` finds that it is its own.
+If the token does not cover the documents, `schedule_marks` does that for the schedules.
 """
 
 from __future__ import annotations
 
-import collections
 import contextlib
 import logging
-import sys
 import time
 import uuid
 from collections.abc import Collection
-from pathlib import Path
 from typing import Any, cast
 
 from typing_extensions import NotRequired, TypedDict
@@ -24,7 +22,8 @@ from ..consumer import DECLARATIONS
 from ..errors import DeclarationError, NotAllowedError, NotFoundError, VersionMismatchError
 from ..tasks.task import Task
 from ..values.keys import resource_name
-from . import rates
+from . import rates, schedule_marks
+from .program import Tasks, is_imported, is_named_queue, module_name, modules
 
 log = logging.getLogger("quorate.worker")
 
@@ -45,7 +44,6 @@ class Declaration(TypedDict):
     """A random id. The tasks of a module pass it on to the tasks that later deploys add."""
 
 
-Tasks = list[Task[..., Any, Any]]
 Declarations = dict[str, Declaration]
 
 
@@ -56,8 +54,8 @@ async def check_schedules(app: Quorate) -> None:
         with contextlib.suppress(NotFoundError, NotAllowedError):
             task, queue = await _target_of(app, name)
             # The function may have moved to another module.
-            has_same_queue = queue == schedule.queue and (task in app.functions or _is_named_queue(app, queue))
-            if not (has_same_queue or await _has_declared(app, task, queue)):
+            has_same_queue = queue == schedule.queue and (task in app.functions or is_named_queue(app, queue))
+            if not (has_same_queue or await _has_declared(app, name, task, queue)):
                 raise DeclarationError(
                     f"the schedule `{name}` belongs to another program, and sends `{task}` to the queue `{queue}`; "
                     "give yours another name=, or delete that one"
@@ -70,8 +68,13 @@ async def register(app: Quorate, only_queues: Collection[str] | None) -> set[str
     With `only_queues`, the schedules of other queues stay.
     """
     former: set[str] = set()
-    for module, tasks in _modules(app).items():
-        former |= await _register_module(app, module, tasks, only_queues)
+    try:
+        for module, tasks in modules(app).items():
+            former |= await _register_module(app, module, tasks, only_queues)
+    except NotAllowedError as error:
+        if error.code != "forbidden":
+            raise
+        await schedule_marks.delete_dropped(app, only_queues)
     return former - app.declared_queues()
 
 
@@ -85,8 +88,8 @@ async def _register_module(app: Quorate, module: str, tasks: Tasks, only_queues:
             if before["schedules"] and _is_own(app, name, tasks, stored):
                 kept = await _delete_dropped(app, module, name, before, only_queues)
                 now = declared.get(name) or before | {"declared_in": {}}
-                modules = kept | now["declared_in"]
-                changed[name] = now | {"schedules": sorted(modules), "declared_in": modules}
+                places = kept | now["declared_in"]
+                changed[name] = now | {"schedules": sorted(places), "declared_in": places}
         # Another worker may have started at the same time.
         with contextlib.suppress(VersionMismatchError):
             if stored | changed != stored:
@@ -99,14 +102,16 @@ async def _follow(app: Quorate, task: Task[..., Any, Any], before: Declaration |
     """The present declaration of a task. It removes the rate that the one `before` has left in the cluster."""
     schedules = {name: one for name, one in app.declared_schedules.items() if one.task_name == task.name}
     queues = [task.queue, *sorted({one.queue for one in schedules.values()} - {task.queue})]
-    modules = {name: _module_name(one.module) for name, one in schedules.items()}
+    places = {name: module_name(one.module) for name, one in schedules.items()}
     declaration = Declaration(
-        queues=queues, rate=task.rate, schedules=sorted(schedules), former={}, declared_in=modules, program=program
+        queues=queues, rate=task.rate, schedules=sorted(schedules), former={}, declared_in=places, program=program
     )
     if before is None:
         return declaration
     if before["rate"] is not None and task.queue not in app.rates and before["queues"][0] not in app.rates:
-        await rates.remove(app, before["queues"][0], before["rate"])
+        # The token may no longer cover that queue.
+        with contextlib.suppress(NotAllowedError):
+            await rates.remove(app, before["queues"][0], before["rate"])
     now = int(time.time())
     for queue, since in (before["former"] | dict.fromkeys(before["queues"], now)).items():
         if queue not in queues and (now - since < FORMER_SECONDS or await _has_tasks(app, queue)):
@@ -127,7 +132,7 @@ async def _delete_dropped(
             target, queue = await _target_of(app, name)
             if target != task or not _has_queue(before, queue):
                 continue  # Somebody has replaced it.
-            if _is_imported(declared_in) and (only_queues is None or queue in only_queues):
+            if is_imported(declared_in) and (only_queues is None or queue in only_queues):
                 await app.schedules.delete(name)
                 log.warning("the schedule `%s` is deleted, because it is no longer in the code", name)
                 continue
@@ -139,10 +144,13 @@ async def _delete_dropped(
     return kept
 
 
-async def _has_declared(app: Quorate, task: str, queue: str) -> bool:
+async def _has_declared(app: Quorate, schedule: str, task: str, queue: str) -> bool:
     """True if an earlier version of this program had the task in this queue."""
-    for module, tasks in _modules(app).items():
-        stored, _ = await _read(app, module)
+    for module, tasks in modules(app).items():
+        try:
+            stored, _ = await _read(app, module)
+        except NotAllowedError:
+            return schedule_marks.is_own(app, await app.schedules.get(schedule))
         if task in stored and _has_queue(stored[task], queue) and _is_own(app, task, tasks, stored):
             return True
     return False
@@ -153,18 +161,13 @@ def _is_own(app: Quorate, name: str, tasks: Tasks, stored: Declarations) -> bool
     before = stored[name]
     if any(task.name == name for task in tasks) or before.get("program") in _programs(tasks, stored):
         return True
-    return any(_is_named_queue(app, queue) for queue in before["queues"])
+    return any(is_named_queue(app, queue) for queue in before["queues"])
 
 
 def _programs(tasks: Tasks, stored: Declarations) -> set[str]:
     """The ids in the declarations whose task still has the same queue."""
     unmoved = (stored[task.name] for task in tasks if task.name in stored and task.queue in stored[task.name]["queues"])
     return {declaration["program"] for declaration in unmoved if "program" in declaration}
-
-
-def _is_named_queue(app: Quorate, queue: str) -> bool:
-    """Every program may have `default`, so that queue identifies none."""
-    return queue != "default" and queue in app.declared_queues()
 
 
 def _has_queue(declaration: Declaration, queue: str) -> bool:
@@ -187,21 +190,8 @@ async def _target_of(app: Quorate, schedule: str) -> tuple[str, str]:
 
 
 async def _has_tasks(app: Quorate, queue: str) -> bool:
-    counts = (await app.queues.get(queue)).get("counts")
+    try:
+        counts = (await app.queues.get(queue)).get("counts")
+    except NotAllowedError:
+        return False  # This worker could not serve them.
     return counts is None or counts["scheduled"] + counts["queued"] + counts["running"] > 0
-
-
-def _modules(app: Quorate) -> dict[str, Tasks]:
-    modules: dict[str, Tasks] = collections.defaultdict(list)
-    for task in app.functions.values():
-        modules[_module_name(str(task.__module__))].append(task)
-    return modules
-
-
-def _is_imported(module: str) -> bool:
-    """A worker may import only a part of its program. It cannot tell what the other modules declare."""
-    return module in sys.modules or module == _module_name("__main__")
-
-
-def _module_name(module: str) -> str:
-    return Path(getattr(sys.modules[module], "__file__", module)).stem if module == "__main__" else module

@@ -17,6 +17,7 @@ from ..app import Quorate
 from ..consumer import DECLARATIONS
 from ..durable.kinds import Kind, is_kind_name, lane_names
 from ..errors import DeclarationError, NotAllowedError, NotFoundError, QuorateError, VersionMismatchError
+from . import scopes
 
 log = logging.getLogger("quorate.worker")
 
@@ -62,11 +63,11 @@ async def _check(app: Quorate, kind: Kind) -> None:
 
 async def _check_runs(app: Quorate, kind: Kind) -> None:
     """Looks for runs in the nearest lanes that the kind does not have, and for actors in the wrong lane."""
-    scopes = await _scopes(app)
+    allowed = await scopes.of_token(app)
     area = "actors" if isinstance(kind, ActorDef) else "workflows"
     for lane in (kind.name, *lane_names(kind.name, len(kind.lanes) + 1)):
         # The node would refuse a lane outside the scopes, and write that to its audit log.
-        if scopes and not any(fnmatchcase(f"{area}:{lane}", scope) for scope in scopes):
+        if allowed and not any(fnmatchcase(f"{area}:{lane}", scope) for scope in allowed):
             continue
         if lane not in app.kinds:
             stranded = await _keys(app, kind, lane)
@@ -76,15 +77,6 @@ async def _check_runs(app: Quorate, kind: Kind) -> None:
             continue
         if stranded:
             raise _refusal(kind, f"its key `{stranded[0]}` is in `{lane}`")
-
-
-async def _scopes(app: Quorate) -> list[str]:
-    """The scopes of the app's token. There are none if it has no limits, or if the node does not serve the console."""
-    try:
-        token = (await app.caller.request("GET", "/console", headers={"accept": "application/json"})).json()
-    except (NotFoundError, NotAllowedError, ValueError):
-        return []
-    return cast("list[str]", token["scopes"])
 
 
 async def _keys(app: Quorate, kind: Kind, lane: str) -> list[str]:

@@ -34,7 +34,7 @@ from ..errors import (
 )
 from ..tasks.names import find
 from ..transport.overload import outlasting_overload
-from . import declarations, former_queues, hook_names, lanes, rates
+from . import declarations, former_queues, hook_names, lanes, rates, schedule_marks, scopes
 from .functions import Failed, HandedBack, Outcome
 from .lease_requests import LeaseRequests
 from .leased import Holdings, Leased
@@ -168,16 +168,23 @@ class Worker:
     async def register(self) -> None:
         """Puts the rates and schedules that the app declares into the cluster. `run` begins with this."""
         with outlasting_overload():
+            needs_documents = bool(self.app.rates or self.app.declared_schedules)
+            lacks_documents = needs_documents and not await scopes.cover_declarations(self.app)
+            if lacks_documents:
+                rates.refuse_without_documents(self.app, self.queues)
             await declarations.check_schedules(self.app)
         # `_follow_deploy` tries again, so a worker can start before its cluster.
         with contextlib.suppress(asyncio.TimeoutError):
             await asyncio.wait_for(self._register_declarations(), DECLARATIONS_SECONDS)
         # Further workers often start because of an overload.
         with outlasting_overload():
-            for queue, rate in self.app.rates.items():
-                await _log_refusal(f"the rate of `{queue}`", rates.declare(self.app, queue, rate))
+            if not lacks_documents:
+                for queue, rate in self.app.rates.items():
+                    await _log_refusal(f"the rate of `{queue}`", rates.declare(self.app, queue, rate))
             for name, schedule in self.app.declared_schedules.items():
                 body = schedule.with_hooks(self.app.functions)
+                if lacks_documents:
+                    body = schedule_marks.marked(self.app, schedule, body)
                 await _log_refusal(f"the schedule `{name}`", self.app.schedules.put(name, body))
             for consumer in served_by(self.app, self.queues):
                 await consumer.register()
@@ -195,12 +202,7 @@ class Worker:
             await lanes.check_all(self.app, self.kinds)
             self._former_queues = await declarations.register(self.app, None if self._chooses_queues else self.queues)
         except QuorateError as error:
-            # A token with the least rights does not get this one later.
-            is_final = isinstance(error, ApiError) and error.code == "forbidden"
-            if is_final:
-                self._former_queues = set()
-            level = logging.INFO if is_final else logging.WARNING
-            log.log(level, "the declarations of the tasks cannot be compared with the earlier ones: %s", error)
+            log.warning("the declarations of the tasks cannot be compared with the earlier ones: %s", error)
 
     @staticmethod
     async def _end(tasks: list[asyncio.Task[Any]]) -> None:
