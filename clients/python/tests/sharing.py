@@ -1,4 +1,4 @@
-"""Functions that count on threads of one process, as in release 5c24d06, and some that do not."""
+"""Functions that count on threads of one process, and some that do not."""
 
 import asyncio
 import collections

@@ -231,16 +231,9 @@ async def test_a_worker_without_the_declarations_keeps_the_schedule_of_an_operat
     assert set(await guarded.schedules()) == {"extra", "new"}
 
 
-async def test_a_declared_rate_needs_the_scope_of_the_declarations(guarded):
-    lines = ["app.task(queue='mail', rate='5/s')(job('send'))", "app.task(job('other'))"]
-    await guarded.app.queues.configure("mail", rate_per_second=1)
-    guarded.limit_to("queues:*")
-    with pytest.raises(DeclarationError, match=r"needs the scope `documents:quorate\.declarations`"):
-        await guarded.start(shop=lines)
-    await guarded.start(shop=lines, queues=["default"])
-    assert (await guarded.app.queues.get("mail"))["rate_per_second"] == 1
-    guarded.limit_to("queues:*", "documents:quorate.declarations")
-    await guarded.start(shop=lines)
+async def test_a_worker_with_only_the_scope_of_its_queue_sets_the_declared_rate(guarded):
+    guarded.limit_to("queues:mail")
+    await guarded.start(shop=["app.task(queue='mail', rate='5/s')(job('send'))"])
     assert (await guarded.app.queues.get("mail"))["rate_per_second"] == 5
 
 

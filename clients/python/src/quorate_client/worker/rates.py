@@ -9,23 +9,13 @@ from __future__ import annotations
 import contextlib
 import logging
 import math
-from collections.abc import Collection
 from typing import cast
 
 from ..app import Quorate
 from ..consumer import DECLARATIONS
-from ..errors import DeclarationError, NotFoundError
+from ..errors import NotAllowedError, NotFoundError
 
 log = logging.getLogger("quorate.worker")
-
-
-def refuse_without_documents(app: Quorate, queues: Collection[str]) -> None:
-    """Raises `DeclarationError` if one of these queues has a declared rate."""
-    if limited := sorted(app.rates.keys() & set(queues)):
-        raise DeclarationError(
-            f"the queue `{limited[0]}` has a rate= in the code, so the worker's token needs the scope "
-            f"`documents:{DECLARATIONS}`; without it, a worker cannot tell a changed rate= from an operator's rate"
-        )
 
 
 async def declare(app: Quorate, queue: str, rate: float) -> None:
@@ -39,10 +29,14 @@ async def declare(app: Quorate, queue: str, rate: float) -> None:
             log.warning(text, queue, _describe(present), _describe(rate))
         return
     await app.queues.configure(queue, rate_per_second=rate)
-    await app.documents.put(DECLARATIONS, _document(queue), {"rate": rate})
+    advice = ""
+    try:
+        await app.documents.put(DECLARATIONS, _document(queue), {"rate": rate})
+    except (NotFoundError, NotAllowedError):
+        advice = f"; a worker keeps an operator's rate only if its token has the scope `documents:{DECLARATIONS}`"
     if not _is_same(present, rate) and not _is_same(present, declared):
-        text = "the queue `%s` had %s, and now has %s, which the code declares"
-        log.warning(text, queue, _describe(present), _describe(rate))
+        text = "the queue `%s` had %s, and now has %s, which the code declares%s"
+        log.warning(text, queue, _describe(present), _describe(rate), advice)
 
 
 async def remove(app: Quorate, queue: str, declared: float) -> None:
@@ -57,7 +51,7 @@ async def remove(app: Quorate, queue: str, declared: float) -> None:
 async def _last_declared(app: Quorate, queue: str) -> float | None:
     try:
         found = await app.documents.get(DECLARATIONS, _document(queue))
-    except NotFoundError:
+    except (NotFoundError, NotAllowedError):
         return None
     return cast("dict[str, float]", found)["rate"]
 

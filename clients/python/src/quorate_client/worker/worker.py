@@ -168,19 +168,15 @@ class Worker:
     async def register(self) -> None:
         """Puts the rates and schedules that the app declares into the cluster. `run` begins with this."""
         with outlasting_overload():
-            needs_documents = bool(self.app.rates or self.app.declared_schedules)
-            lacks_documents = needs_documents and not await scopes.cover_declarations(self.app)
-            if lacks_documents:
-                rates.refuse_without_documents(self.app, self.queues)
+            lacks_documents = bool(self.app.declared_schedules) and not await scopes.cover_declarations(self.app)
             await declarations.check_schedules(self.app)
         # `_follow_deploy` tries again, so a worker can start before its cluster.
         with contextlib.suppress(asyncio.TimeoutError):
             await asyncio.wait_for(self._register_declarations(), DECLARATIONS_SECONDS)
         # Further workers often start because of an overload.
         with outlasting_overload():
-            if not lacks_documents:
-                for queue, rate in self.app.rates.items():
-                    await _log_refusal(f"the rate of `{queue}`", rates.declare(self.app, queue, rate))
+            for queue, rate in self.app.rates.items():
+                await _log_refusal(f"the rate of `{queue}`", rates.declare(self.app, queue, rate))
             for name, schedule in self.app.declared_schedules.items():
                 body = schedule.with_hooks(self.app.functions)
                 if lacks_documents:
