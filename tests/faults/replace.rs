@@ -79,6 +79,37 @@ async fn a_node_that_lost_its_directory_is_filled_again_under_load_and_then_coun
 }
 
 #[tokio::test]
+async fn replacement_waits_while_a_shard_needs_the_old_disk_for_its_quorum() {
+    let _turn = shared_turn().await;
+    // The catalog keeps its quorum without two of five nodes, but a shard does not.
+    let cluster = Cluster::start(5).await;
+    shop::stock_up(cluster.node(0)).await;
+    let load = Load::start(&cluster, "two", 4);
+    load.wait_more(30, "before the disk is lost").await;
+    let placed = load.finish().await;
+    let shards = cluster.node(0).http_get("/admin/v1/shards").await.json();
+    let replica = |at: usize| cluster.node(shards["data"][0]["replicas"][at].as_u64().expect("an id") as usize - 1);
+    let (lost, intact, aside) = (replica(0), replica(1), cluster.dir().join("aside"));
+    lost.kill9();
+    intact.kill9();
+    fs::remove_dir_all(lost.data_dir()).expect("wiped");
+    fs::rename(intact.data_dir(), &aside).expect("moved");
+    for node in [lost, intact] {
+        node.restart_with(&["--replace"]);
+        let waits = || async { node.log_text().contains("has no quorum without the old") };
+        wait_until("the new node is told why it has to wait", PATIENCE, waits).await;
+    }
+
+    intact.kill9();
+    fs::remove_dir_all(intact.data_dir()).expect("emptied");
+    fs::rename(&aside, intact.data_dir()).expect("moved");
+    intact.restart();
+    cluster.wait_ready("with the intact disk, and a replacement for the lost one").await;
+    assert_eq!(members(intact).await.last(), Some(&(6, lost.name.clone())));
+    audit(&cluster, &placed).await;
+}
+
+#[tokio::test]
 async fn a_node_that_runs_is_not_replaced() {
     let _turn = shared_turn().await;
     let cluster = Cluster::start(3).await;

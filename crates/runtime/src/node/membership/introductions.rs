@@ -2,7 +2,7 @@
 
 use crate::{
     catalog::{
-        Callers, Catalog, Command, LogEnd, Member, OLD_DIRECTORY_FIX, Rejection, Reply, Start,
+        Callers, Catalog, Command, LogEnd, Member, OLD_DIRECTORY_FIX, Rejection, Reply, Start, View,
         bootstrap::{Hello, Introduction, Restart, Welcome},
     },
     node::{
@@ -10,11 +10,17 @@ use crate::{
         replicas::Replicas,
     },
     request::CommandReply,
-    routing::Router,
+    routing::{Router, shard_requests::TellsDoneBelow},
 };
-use quorate_entity::{ClusterId, Entity, GroupId, codec};
+use futures::{StreamExt, TryStreamExt, stream};
+use quorate_entity::{ClusterId, Entity, GroupId, NodeId, ShardId, codec};
 use quorate_net::transport::Counterpart;
-use std::sync::Arc;
+use std::{future::ready, sync::Arc, time::Duration};
+
+/// Time in which a shard must confirm its quorum before a replacement. The new node waits 5 s, and then asks again.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum number of shards that confirm their quorum at once.
+const SHARDS_ASKED: usize = 64;
 
 pub struct Introductions {
     /// The members that have called this node before it has joined.
@@ -114,8 +120,17 @@ pub async fn join(
         if is_counted && *known == (Member { node: known.node, ..joining.clone() }) {
             return Welcome::Joined { node: known.node, view: view.without_tokens() };
         }
-        if known.instance != joining.instance && replace && roster.reaches(known.node) {
-            return Welcome::NotYet(format!("the old node {} is up: stop it permanently", known.name));
+        if known.instance != joining.instance && replace {
+            let name = &known.name;
+            if roster.reaches(known.node) {
+                return Welcome::NotYet(format!("the old node {name} is up: stop it permanently"));
+            }
+            if let Some(shard) = shard_that_needs(known.node, &view, &member.router).await {
+                return Welcome::NotYet(format!(
+                    "shard {shard} has no quorum without the old {name}: start the other nodes, or {name} on its old \
+                     directory; if most replicas of the shard are lost, restore a backup"
+                ));
+            }
         }
     }
     if cluster.is_some() && !reaches_catalog(roster, &member.router) {
@@ -128,6 +143,20 @@ pub async fn join(
         (None, false) => Command::Join(joining),
     };
     propose_join(roster, join).await
+}
+
+/// A shard of a member that is down, whose owner does not confirm a quorum.
+///
+/// A replaced member never votes again, and only a quorum of the other voters can give its vote to the new node. So a
+/// replacement would leave such a shard without a quorum for ever, even if the member's disk is intact.
+async fn shard_that_needs(down: NodeId, view: &View, router: &Router) -> Option<ShardId> {
+    let groups: Vec<GroupId> = view.layout().groups().filter(|group| view.may_hold(down, *group)).collect();
+    // An owner answers this request only after a quorum has confirmed that it leads.
+    let confirm = |group: GroupId| async move {
+        router.ask_group(group, TellsDoneBelow, QUORUM_TIMEOUT).await.map_err(|_| group.shard())
+    };
+    let confirmed = stream::iter(groups).map(confirm).buffer_unordered(SHARDS_ASKED).boxed();
+    confirmed.try_for_each(|_| ready(Ok(()))).await.err()
 }
 
 /// True if the catalog has a reachable leader. When all nodes restart together, none must wait for a leader that does
