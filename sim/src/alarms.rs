@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep};
 
 const ID: &str = "alarm";
 const ERASED_ID: &str = "erased";
+const STOPPED_ID: &str = "stopped";
 const DELAY_MS: u64 = 2_000;
 
 /// Its state is the number of the timer that is set.
@@ -120,4 +121,20 @@ pub async fn check(world: &World) {
         sleep(Duration::from_secs(5)).await;
     }
     violation("LOST TIMER: the alarm does not ring".into());
+}
+
+/// Stops an alarm for good. Returns `true` if the node's next backup must have that stop.
+pub async fn stop_before_backup(world: &World, cluster: &Cluster) -> bool {
+    let is_stopped = cluster.stop_entity(Alarm::TYPE, STOPPED_ID, None).await.is_ok();
+    is_stopped && is_upgraded(world) && cluster.common_protocol() == *PROTOCOLS.end()
+}
+
+/// `has_stop` is the result of [`stop_before_backup`].
+pub async fn check_restored(restored: &World, has_stop: bool) {
+    let cluster = restored.nodes().swap_remove(0).cluster;
+    // The backup may have caught this alarm while it was stopped. Its timer would disturb the other checks.
+    _ = cluster.resume_entity(Alarm::TYPE, ID, None).await;
+    if has_stop && cluster.entity::<Alarm>(STOPPED_ID).ask(Command::Set).await.is_ok() {
+        violation("LOST STOP: a stopped alarm takes a command after a restore".into());
+    }
 }

@@ -1,7 +1,7 @@
 //! Takes backups during fault injection. At the end, restores one of them into a separate world and checks it.
 
 use crate::{
-    asks, check,
+    alarms, asks, check,
     loads::Loads,
     singleton, tell_order,
     world::{Role, World, until},
@@ -35,6 +35,8 @@ struct Kept {
     completed_us: u64,
     /// The time of the request, for the loads that have no history.
     requested: tokio::time::Instant,
+    /// True if it must keep an alarm stopped.
+    has_stop: bool,
 }
 
 impl Kept {
@@ -85,6 +87,7 @@ impl Backups {
             match put(&restored, &kept.file).await {
                 Ok(_) => {
                     asks::check_restored(&restored, began_ms).await;
+                    alarms::check_restored(&restored, kept.has_stop).await;
                     singleton::check_restored(world, &restored).await;
                     found.extend(check::check_restored(&restored, kept.history(history)).await);
                     found.extend(tell_order::check(&restored).await);
@@ -115,6 +118,7 @@ async fn keep(
             () = tokio::time::sleep(pause) => {}
         }
         let Some(up) = world.node(random.random_range(0..world.size())) else { continue };
+        let has_stop = up.gone.run_until_cancelled(alarms::stop_before_backup(&world, &up.cluster)).await == Some(true);
         let (requested_us, requested) = (now_us(), tokio::time::Instant::now());
         let file = tokio::select! {
             biased;
@@ -127,7 +131,7 @@ async fn keep(
         wrong.extend(never_sent(&file));
         // Each backup has the same chance to be the one that is restored.
         if random.random_range(0..taken) == 0 {
-            kept = Some(Kept { file, requested_us, completed_us: now_us(), requested });
+            kept = Some(Kept { file, requested_us, completed_us: now_us(), requested, has_stop });
         }
     }
 }

@@ -168,7 +168,7 @@ impl Senders {
     }
 }
 
-async fn take(cluster: &Cluster) -> Vec<u8> {
+pub async fn take(cluster: &Cluster) -> Vec<u8> {
     let began = Instant::now();
     loop {
         match cluster.backup().await {
@@ -190,7 +190,7 @@ async fn backup_of_local_shards_lets_other_tasks_run() {
     cluster.shutdown().await;
 }
 
-fn sections(file: &[u8]) -> Vec<Section> {
+pub fn sections(file: &[u8]) -> Vec<Section> {
     let mut reader = BackupReader::default();
     reader.feed(file);
     let sections = std::iter::from_fn(|| reader.next_section().expect("undamaged")).collect();
@@ -229,6 +229,27 @@ async fn settled(cluster: &Cluster, nodes: usize) -> i64 {
         }
         assert!(began.elapsed() < PATIENCE, "{under_way} effects are still on their way");
         tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stopped_entity_stays_stopped_after_a_restore_into_any_number_of_shards() {
+    let cluster = start(1).await;
+    open_accounts(&cluster).await;
+    cluster.stop_entity(Account::TYPE, "a1", None).await.expect("it stops");
+    let file = take(&cluster).await;
+    cluster.shutdown().await;
+    for shards in [4, 7] {
+        let builder = bank(with_shards(Cluster::in_memory(1), shards), &Arc::new(AtomicBool::new(true)));
+        let into = builder.start().await.expect("starts");
+        put(&into, &file).await.expect("restored");
+        let add_one = async |id: &str| into.entity::<Account>(id).ask(Command::Take(1)).await;
+        let refused = add_one("a1").await;
+        assert!(matches!(refused, Err(AskError::Unavailable(Unavailable::Stopped { .. }))), "{refused:?}");
+        assert_eq!(add_one("a2").await.expect("another entity takes commands"), OPENED_WITH + 1);
+        into.resume_entity(Account::TYPE, "a1", None).await.expect("it resumes");
+        assert_eq!(add_one("a1").await.expect("it takes commands again"), OPENED_WITH + 1);
+        into.shutdown().await;
     }
 }
 

@@ -55,14 +55,14 @@ pub enum Effect {
     /// Cancel the timers of this entity, and note its last version. The owner puts it first in a decision that erases.
     #[doc(hidden)]
     Retire,
-    /// Like `DeadLetter`, for a task of a queue. These letters have their own limit, so they push out no others.
+    /// The form of `DeadLetter` in the log from format 7 on. Later dead letters do not push it out.
     #[doc(hidden)]
-    TaskLetter {
+    KeptLetter {
         /// The job that runs if an operator retries the dead letter.
         task: Task,
         /// Number of failed attempts.
         attempts: u32,
-        /// The reason why the task was given up.
+        /// The reason why the job was given up.
         error: String,
     },
     /// Store the events of this decision together. The owner puts it last in a decision with several events.

@@ -44,11 +44,12 @@ features! {
     ShortCounts = 7, "a count of the shelf below the reserved and unshipped units";
     StockLists = 7, "the lists of low stock and of the fragments of SKUs";
     ActorFailed = 7, "the error that names the failure of a hosted actor";
-    TaskLetters = 7, "the separate limit for the dead letters of tasks";
+    KeptLetters = 7, "any number of dead letters";
     UnshippedErasure = 7, "an erasure with `unshipped`";
     GoneEndpoints = 7, "the disabling of a webhook endpoint that answers 410";
     AcknowledgedRefunds = 7, "the record that staff ship an order in spite of its refund";
     BackupBatches = 7, "the reading of a backup in batches";
+    BackupStops = 7, "a backup that keeps entities stopped";
     JoinedEvents = 7, "one row for the events of a change";
     Retirement = 7, "the end of an erased entity's timers and versions";
     Inspector = 7, "the inspector of entities";

@@ -50,7 +50,7 @@ impl EffectTypes {
             Effect::Task(task)
             | Effect::TimedTask(TimedTask { task, .. })
             | Effect::DeadLetter { task, .. }
-            | Effect::TaskLetter { task, .. } => {
+            | Effect::KeptLetter { task, .. } => {
                 (self.payloads.get(&task.handler).map(|text| text(&task.payload)), &mut task.payload)
             }
             Effect::CancelSchedule { .. }

@@ -8,6 +8,7 @@ use crate::{
 use axum::{body::Body, http};
 use quorate::{
     Entity,
+    cluster::backup::Section,
     entity::{Context, Decision, Effect, Task},
 };
 use quorate_runtime::__private::StoreMark;
@@ -15,38 +16,43 @@ use serde_json::{Value, json};
 use std::sync::atomic::{AtomicU64, Ordering};
 use tower::ServiceExt as _;
 
-/// Leaves the dead letters of as many failed tasks as its command says, or that of one job.
+/// Leaves as many dead letters as its command says.
 pub struct Letters;
 
 impl Entity for Letters {
     const TYPE: &'static str = "letters";
     type State = ();
-    type Command = Option<usize>;
+    type Command = usize;
     type Event = ();
     type Reply = ();
     type Rejection = String;
 
-    fn decide((): &(), tasks: Option<usize>, _: &Context<'_>) -> Decision<Self> {
-        let task = Task::new("letters", "", Vec::<u8>::new());
-        let letters = match tasks {
-            Some(count) => vec![Effect::TaskLetter { task, attempts: 1, error: "no".into() }; count],
-            None => vec![Effect::dead_letter(task, 1, "no")],
-        };
-        Decision::reply(()).with_all(letters)
+    fn decide((): &(), count: usize, _: &Context<'_>) -> Decision<Self> {
+        let letter = Effect::dead_letter(Task::new("letters", "", Vec::<u8>::new()), 1, "no");
+        Decision::reply(()).with_all(vec![letter; count])
     }
 
     fn evolve((): &mut (), (): &()) {}
 }
 
-pub async fn oldest_letter_outlives_failed_tasks(node: &Node) -> bool {
+pub async fn oldest_letter_outlives_later_ones(node: &Node) -> bool {
     let letters = node.cluster.entity::<Letters>("all");
     let oldest = async || node.cluster.dead_letters(None, 1).await.expect("a page").data[0].id;
-    letters.ask(None).await.expect("a job fails");
+    letters.ask(1_usize).await.expect("a job fails");
     let before = oldest().await;
     for _ in 0..2 {
-        letters.ask(Some(5000)).await.expect("tasks fail");
+        letters.ask(5000_usize).await.expect("more jobs fail");
     }
     oldest().await == before
+}
+
+pub async fn backup_has_a_stop(node: &Node) -> bool {
+    node.cluster.stop_entity(Letters::TYPE, "stopped", None).await.expect("it stops");
+    let file = crate::backup::take(&node.cluster).await;
+    crate::backup::sections(&file).iter().any(|section| match section {
+        Section::Chunk { pairs, .. } => pairs.iter().any(|(key, _)| key[0] == b's'),
+        _ => false,
+    })
 }
 
 pub async fn erasure_takes_unshipped(node: &Node) -> bool {

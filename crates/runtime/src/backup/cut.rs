@@ -78,9 +78,10 @@ impl Backup {
         known_shards(router)?;
         let holds = Holds::new(&member);
         let hold = Box::pin(holds.id()).await;
+        let has_stops = router.supports(Feature::BackupStops);
         let mut attempt = 1;
         let pins = loop {
-            match Pins::take(router).await {
+            match Pins::take(router, has_stops).await {
                 Ok(pins) => break pins,
                 Err(unavailable @ Unavailable::Restoring { .. }) => return Err(unavailable),
                 Err(unavailable) if attempt == ATTEMPTS => return Err(unavailable),
@@ -93,7 +94,8 @@ impl Backup {
             tokio::time::sleep(ATTEMPT_PAUSE.mul_f64(share * f64::from(attempt))).await;
             attempt += 1;
         };
-        let state_format = format();
+        // The common version falls if an old node joins at the end of an upgrade.
+        let state_format = if has_stops { format().max(Feature::BackupStops.since()) } else { format() };
         let types = router.registry().entity_types();
         let mut header = BackupHeader {
             backup: pins.backup,
@@ -169,7 +171,7 @@ struct Pins {
 }
 
 impl Pins {
-    fn take(router: &Router) -> BoxFuture<'_, Result<Self, Unavailable>> {
+    fn take(router: &Router, has_stops: bool) -> BoxFuture<'_, Result<Self, Unavailable>> {
         Box::pin(async move {
             let mut pins = Self {
                 router: router.clone(),
@@ -182,7 +184,7 @@ impl Pins {
             let begun = Instant::now();
             pins.hold_all().await?;
             let held = begun.elapsed();
-            pins.pin_all().await?;
+            pins.pin_all(has_stops).await?;
             tracing::info!(backup = %pins.backup, ?held, pinned = ?begun.elapsed(), "a cut over all shards");
             metrics::histogram!("quorate_backup_pause_seconds").record(begun.elapsed().as_secs_f64());
             Ok(pins)
@@ -233,11 +235,12 @@ impl Pins {
         stream::iter(shards).map(ask).buffer_unordered(ASKED).boxed()
     }
 
-    async fn pin_all(&mut self) -> Result<(), Unavailable> {
+    async fn pin_all(&mut self, has_stops: bool) -> Result<(), Unavailable> {
         let deadline = Instant::now() + PIN_WAIT;
         let (router, backup) = (&self.router, self.backup);
         let pin = |(group, node): (GroupId, NodeId)| async move {
-            (group, node, router.ask_node(node, group, Cut { backup, ask: CutAsk::Pin }, deadline).await)
+            let ask = if has_stops { CutAsk::PinWithStops } else { CutAsk::Pin };
+            (group, node, router.ask_node(node, group, Cut { backup, ask }, deadline).await)
         };
         let asked = self.asked.clone();
         let answers: Vec<_> = stream::iter(asked).map(pin).buffer_unordered(ASKED).collect().await;

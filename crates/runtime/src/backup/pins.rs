@@ -68,6 +68,8 @@ pub enum CutAsk {
     End,
     /// Like `Read`, for the batch of parts with this number, from 0 on. It needs `Feature::BackupBatches`.
     ReadBatch { number: u64, bytes_max: u32 },
+    /// Like `Pin`, and the parts also name the stopped entities. It needs `Feature::BackupStops`.
+    PinWithStops,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -237,7 +239,8 @@ impl Request for Cut {
             CutAsk::Probe if step.cuts.pins.lock().len() >= step.pins_max() => CutAnswer::Full,
             CutAsk::Probe => at.leading().await.map(|_| CutAnswer::Done)?,
             CutAsk::Hold => step.hold(at).await?,
-            CutAsk::Pin => step.pin().await,
+            CutAsk::Pin => step.pin(false).await,
+            CutAsk::PinWithStops => step.pin(true).await,
             CutAsk::Read { after } => step.read_part(after.as_deref())?,
             CutAsk::ReadBatch { number, bytes_max } => step.read_batch(*number, *bytes_max as usize)?,
             CutAsk::Keep => step.cuts.pin(self.backup).map_or(CutAnswer::Spoiled, |_| CutAnswer::Done),
@@ -318,14 +321,15 @@ impl Step<'_> {
     /// Pins the state after all shards are held. The pin shows the moment when the last shard was held, if three
     /// conditions are true: no other node can have become the owner (a quorum confirms that, not a lease), nothing was
     /// applied since the hold began, and the hold is still in force.
-    async fn pin(&self) -> CutAnswer {
+    async fn pin(&self, has_stops: bool) -> CutAnswer {
         let Some(hold) = self.cuts.take(self.backup) else { return CutAnswer::Spoiled };
         let Some(position) = hold.position else { return CutAnswer::Spoiled };
         if self.host.group().confirm_leadership().await.is_err() {
             return CutAnswer::Spoiled;
         }
         let pinned = match self.host.machine().pin_at(position) {
-            Ok(Some(pinned)) => pinned,
+            Ok(Some(pinned)) if has_stops => pinned,
+            Ok(Some(pinned)) => pinned.without_stops(),
             Ok(None) => return CutAnswer::Spoiled,
             Err(error) => return self.unreadable(&error),
         };

@@ -189,7 +189,7 @@ impl Request for ResolveLetter {
         let session = &owner.session;
         let number = self.number;
         let item = |answer| {
-            if !session.machine.look(|state| state.letters.contains(&number)) {
+            if session.machine.look(|state| state.letters.read(&state.overlay, number))?.is_none() {
                 return Ok(None);
             }
             Ok(Some(match self.resolution {

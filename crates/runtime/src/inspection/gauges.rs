@@ -11,6 +11,8 @@ use tokio::time::Instant;
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 /// Maximum number of [`TellAges::seen`]. Beyond it, ages are less exact.
 const TELL_MARKS_MAX: usize = 3600;
+/// Maximum number of steps in which stored dead letters are counted before one measurement.
+const COUNT_STEPS_MAX: usize = 256;
 
 /// A metric with the label `shard`. It is 0 once this is dropped, because the next owner reports the value.
 pub struct ShardGauge(metrics::Gauge);
@@ -41,12 +43,27 @@ pub async fn measure(session: Arc<Session>) {
     let mut tick = tokio::time::interval(MEASURE_EVERY);
     loop {
         tick.tick().await;
+        count_letters(&session).await;
         let (waiting, dead, last, first_tell) = session
             .machine
-            .look(|state| (state.outbox.len(), state.letters.len(), state.meta.next_effect, ages.first_tell(state)));
+            .look(|state| (state.outbox.len(), state.letters.count(), state.meta.next_effect, ages.first_tell(state)));
         pending.set(waiting as f64);
         letters.set(dead as f64);
         oldest.set(ages.oldest(first_tell, last, Instant::now()).as_secs_f64());
+    }
+}
+
+/// Continues the count of the dead letters that the replica had when it opened.
+async fn count_letters(session: &Session) {
+    for _ in 0..COUNT_STEPS_MAX {
+        match session.machine.look_mut(|state| state.letters.count_more(&state.overlay)) {
+            Ok(true) => tokio::task::yield_now().await,
+            Ok(false) => return,
+            Err(error) => {
+                tracing::warn!(shard = %session.shard, %error, "the dead letters cannot be counted");
+                return;
+            }
+        }
     }
 }
 

@@ -3,7 +3,8 @@
 use super::{lost::OwnerLost, other_shards::OtherShards, proposer::Submitter, threads::Threads};
 use crate::{
     clock::ClusterClock,
-    replica::{Options, ShardMachine, transfer::moving::Access},
+    features::Feature,
+    replica::{Options, ShardMachine, applied::dead_letters::Pool, transfer::moving::Access},
     replication::Group,
 };
 use futures::future::BoxFuture;
@@ -59,6 +60,11 @@ impl Session {
                 }
             }),
         );
+    }
+
+    /// The pool of a new dead letter.
+    pub fn letter_pool(&self) -> Pool {
+        if self.others.supports(Feature::KeptLetters) { Pool::Kept } else { Pool::Limited }
     }
 
     /// Waits while the changes of this many checkpoints are not written.

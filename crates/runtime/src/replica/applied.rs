@@ -157,12 +157,12 @@ impl AppliedState {
         Ok(state)
     }
 
-    /// Loads the parts that are kept in memory: outbox, dead letters, stopped entities, received effects, and
-    /// the times of the next timer and of the next expiry.
+    /// Loads the parts that are kept in memory: outbox, stopped entities, received effects, and the times of the next
+    /// timer and of the next expiry. The count of the dead letters begins again.
     pub fn load(&mut self) -> Result<(), Error> {
         self.received.write(&mut self.overlay);
         self.outbox = Outbox::load(&self.overlay, self.meta.next_effect)?;
-        self.letters = DeadLetters::load(&self.overlay)?;
+        self.letters = DeadLetters::default();
         self.stopped = Stopped::load(&self.overlay)?;
         self.received = ReceivedTells::load(&self.overlay)?;
         self.rejected_tells = RejectedTells::load(&self.overlay)?;

@@ -12,7 +12,7 @@ pub use borrowed::{AnswerRef, ChangeRef, EffectRef, KeyRef, VersionedRef};
 pub use events::EncodedEvents;
 
 use super::{
-    applied::{feed::FeedStep, hold::HoldStep},
+    applied::{dead_letters::Pool, feed::FeedStep, hold::HoldStep},
     lists::IndexStep,
     transfer::{
         backup::{BackupId, Declined, Restore, ShardHead},
@@ -24,7 +24,11 @@ use crate::{
     request::{CausalChain, Cause},
 };
 use bytes::Bytes;
-use quorate_entity::{AskOutcome, Effect, EntityKey, Versioned, codec, wire};
+use quorate_entity::{
+    AskOutcome, Effect, EntityKey, Versioned,
+    codec::{self, Tail},
+    wire,
+};
 use serde::{Deserialize, Serialize};
 
 /// One change of a shard's state.
@@ -55,6 +59,7 @@ pub enum Item {
         number: u64,
         at_ms: u64,
         error: String,
+        pool: Tail<Pool>,
     },
     /// Puts a dead letter back into the outbox under a new number.
     RetryDeadLetter {
@@ -117,6 +122,7 @@ pub enum Item {
         at_ms: u64,
         number: u64,
         error: String,
+        pool: Tail<Pool>,
     },
     /// Like [`Restore::Begin`], also in a shard with the feed's settings or with cursors.
     BeginRestore {
@@ -406,7 +412,8 @@ mod tests {
             Item::EffectsDone(vec![1, 2, 300]),
             Item::ForgetKeys { before_ms: 7, limit: 9 },
             Item::TaskFailed { number: 1, attempts: 2, retry_at_ms: 3, error: "no".into() },
-            Item::GiveUp { number: 4, at_ms: 5, error: "never".into() },
+            Item::GiveUp { number: 4, at_ms: 5, error: "never".into(), pool: Tail(Pool::Limited) },
+            Item::GiveUp { number: 4, at_ms: 5, error: "never".into(), pool: Tail(Pool::Kept) },
             Item::RetryDeadLetter { number: 4, at_ms: 6, answer: None },
             Item::Rejected { key: EntityKey::new("order", "a").unwrap(), base_version: 7, answer: answer() },
             Item::DiscardDeadLetter { number: 4, answer: None, notice: Some(Versioned { version: 1, bytes: vec![7] }) },

@@ -125,7 +125,7 @@ impl Registry {
             }
             Effect::CancelSchedule { name } => check_schedule_name(name),
             Effect::JoinEvents => Err("only the owner may add `Effect::JoinEvents`".to_owned()),
-            Effect::Task(_) | Effect::TimedTask(_) | Effect::DeadLetter { .. } | Effect::TaskLetter { .. } => Ok(()),
+            Effect::Task(_) | Effect::TimedTask(_) | Effect::DeadLetter { .. } | Effect::KeptLetter { .. } => Ok(()),
             Effect::StartVersion(version @ VERSIONS_END..) => {
                 Err(format!("versions cannot begin at {version}; give `Effect::versions_from` the present time"))
             }

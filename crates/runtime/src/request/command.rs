@@ -49,10 +49,10 @@ pub enum Cause {
         at_ms: u64,
         number: u64,
     },
-    /// The end of a job in this shard's outbox. `dead` is the error if the job was given up.
+    /// The end of a job in this shard's outbox.
     Task {
         number: u64,
-        dead: Option<String>,
+        end: JobEnd,
     },
     /// Like `Effect`, for an ask. The receiver sets the outcome when it decides.
     Ask {
@@ -72,6 +72,16 @@ pub enum Cause {
         effect: u32,
         ask: Option<(u16, AskOutcome)>,
     },
+}
+
+/// The end of a job. A job that was given up has its last error. Version 6 reads the first two variants as an `Option`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JobEnd {
+    Done,
+    /// It leaves a dead letter that later ones can push out.
+    LimitedLetter(String),
+    /// It leaves a dead letter that stays. It needs the feature `KeptLetters`.
+    KeptLetter(String),
 }
 
 impl Cause {

@@ -16,7 +16,7 @@ pub use ask::{AskPlace, AskPlaces};
 pub use attempts::{Attempts, after_partial_effect};
 pub use causal_chain::CausalChain;
 pub use command::{
-    Cause, CommandReply, CommandRequest, HISTORY_BYTES_MAX, HISTORY_CUT_BYTES_MIN, HISTORY_EVENTS_MAX, PartlyRead,
-    Query, QueryReply, QueryRequest, StoredEvent, StoredState,
+    Cause, CommandReply, CommandRequest, HISTORY_BYTES_MAX, HISTORY_CUT_BYTES_MIN, HISTORY_EVENTS_MAX, JobEnd,
+    PartlyRead, Query, QueryReply, QueryRequest, StoredEvent, StoredState,
 };
 pub use tell_batch::{BatchLane, Settled, Tell, TellBatch, Tells};

@@ -19,7 +19,7 @@ use crate::{
     owner::{Owner, Session},
     replica::{
         applied::{
-            dead_letters::{EffectId, LETTERS_MAX},
+            dead_letters::{EffectId, LIMITED_MAX, Pool},
             hold::Stage,
         },
         changed_entities::{Changed, ChangedEntities},
@@ -98,9 +98,10 @@ impl OwnedShard {
         self.0.drains.service_requests.idle(wait)
     }
 
-    /// True if the shard has at least half of the dead letters that it can keep.
+    /// True if a member of the last release limits the shard's dead letters, and half of that room is used.
     pub fn has_many_dead_letters(&self) -> bool {
-        self.session().machine.look(|state| state.letters.len() >= LETTERS_MAX / 2)
+        let session = self.session();
+        session.letter_pool() == Pool::Limited && session.machine.look(|state| state.letters.count() >= LIMITED_MAX / 2)
     }
 
     /// The cluster's time, as entities get it.

@@ -206,7 +206,7 @@ impl World {
                 let task = Content::Task(self.new_task(task, deadline_ms));
                 self.messages.push(Message::new(from, task, run_at_ms.max(self.now_ms), 0));
             }
-            Effect::DeadLetter { task, error, .. } | Effect::TaskLetter { task, error, .. } => {
+            Effect::DeadLetter { task, error, .. } | Effect::KeptLetter { task, error, .. } => {
                 let task = Content::Task(self.new_task(task, None));
                 self.give_up(Message::new(from, task, self.now_ms, 0), error);
             }

@@ -6,10 +6,15 @@ use quorate_entity::Entity;
 use quorate_runtime::cluster::{Answer, AskError, AskOptions, Cluster, Idempotency, OwnedShard, Receipt, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
-use tokio::sync::OwnedMutexGuard;
+use tokio::{
+    sync::{Notify, OwnedMutexGuard},
+    time::{Instant, sleep, timeout},
+};
 
 /// Number of dead letters that are read at once.
 const LETTERS_STEP: usize = 64;
+/// Time in which a request looks for the dead letter of its task. After that, the search is left to the background.
+const LETTERS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A client's request to retry one task.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -71,11 +76,15 @@ pub async fn retry_failed(
 pub(super) struct Retries {
     commands: Arc<Commands<Task>>,
     keys: Arc<UniqueKeys>,
+    /// A retried task may still have its dead letter.
+    letter_left: Notify,
 }
 
 impl Retries {
     pub fn new(commands: &Arc<Commands<Task>>, keys: Arc<UniqueKeys>) -> Arc<Self> {
-        Arc::new(Self { commands: commands.clone(), keys })
+        let retries = Arc::new(Self { commands: commands.clone(), keys, letter_left: Notify::new() });
+        commands.shard.spawn(retries.clone().discard_left_letters());
+        retries
     }
 
     pub async fn retry(self: Arc<Self>, id: String) -> Result<Retried, Refused> {
@@ -102,13 +111,28 @@ impl Retries {
         match asked {
             Ok(Answer { reply, version, replayed, receipt }) => {
                 // The task is retried, whatever becomes of its letter.
-                _ = discard_outdated_letters(&self.commands.shard, |of| of == id).await;
+                if timeout(LETTERS_TIMEOUT, discard_outdated_letters(&self.commands.shard, |of| of == id))
+                    .await
+                    .is_err()
+                {
+                    self.letter_left.notify_one();
+                }
                 Ok(Outcome::Done { version, replayed, receipt, reply })
             }
             Err(AskError::Rejected(reason)) => Ok(Outcome::Rejected(reason)),
             Err(AskError::RejectedBefore(reason)) => Ok(Outcome::RejectedBefore(reason)),
             Err(AskError::VersionMismatch { actual }) => Ok(Outcome::VersionMismatch { actual }),
             Err(error) => Err(error.into()),
+        }
+    }
+
+    /// One pass serves all requests that have run out of time. The passes take at most half of the time.
+    async fn discard_left_letters(self: Arc<Self>) {
+        loop {
+            self.letter_left.notified().await;
+            let began = Instant::now();
+            _ = discard_outdated_letters(&self.commands.shard, |_| true).await;
+            sleep(began.elapsed()).await;
         }
     }
 

@@ -104,8 +104,8 @@ impl<E: Leasable> Waker<E> {
     }
 }
 
-/// Tasks whose deadline passes while they wait can be very many. They get at most half of the room for dead letters, so
-/// that they push no other letter out.
+/// Tasks whose deadline passes while they wait can be very many. While a member of the last release limits the dead
+/// letters, they get at most half of the room, so that they push no other letter out.
 pub(super) fn task_wake_command(shard: &OwnedShard) -> tasks::Command {
     match shard.has_many_dead_letters() {
         true => tasks::Command::WakeWithoutLetter,

@@ -15,5 +15,5 @@ pub const KEY_SEPARATOR: char = '\0';
 pub fn effect(id: &str, spec: &Spec, attempts: u32, error: String) -> Effect {
     let tag = spec.unique_key.as_ref().map_or_else(|| id.to_owned(), |key| format!("{id}{KEY_SEPARATOR}{key}"));
     let task = EffectTask::new(format!("{QUEUE_PREFIX}{}", spec.queue), tag, spec.payload.as_str().as_bytes().to_vec());
-    Effect::TaskLetter { task, attempts, error }
+    Effect::dead_letter(task, attempts, error)
 }

@@ -142,7 +142,7 @@ fn a_task_that_is_given_up_is_a_dead_letter_unless_an_entity_asked_for_it() {
         let token = task.lease().token;
         task.ask(Command::Fail { token, error: "never".into(), retry: false, delay_ms: None }).expect("its worker");
         let found =
-            task.effects.iter().filter(|effect| matches!(effect, Effect::TaskLetter { attempts: 1, .. })).count();
+            task.effects.iter().filter(|effect| matches!(effect, Effect::DeadLetter { attempts: 1, .. })).count();
         assert_eq!((task.status(), found), (Status::Failed, letters));
     }
 }

@@ -47,7 +47,7 @@ impl Entity for Filler {
 
     fn decide((): &(), count: usize, _: &Context<'_>) -> Decision<Self> {
         let task = quorate::entity::Task::new("filler", "", Vec::<u8>::new());
-        let letter = Effect::TaskLetter { task, attempts: 1, error: "no".into() };
+        let letter = Effect::dead_letter(task, 1, "no");
         Decision::reply(()).with_all(vec![letter; count])
     }
 
@@ -55,7 +55,7 @@ impl Entity for Filler {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn expired_tasks_push_no_failure_out_of_the_dead_letters() {
+async fn shard_keeps_every_letter_also_those_of_expired_tasks() {
     let (clock, hand) = Clock::movable();
     let shop = start_on(Cluster::in_memory(1).clock(clock).entity::<Filler>(), 1).await;
     let expire = async || {
@@ -66,14 +66,25 @@ async fn expired_tasks_push_no_failure_out_of_the_dead_letters() {
     };
     let failed = fail(&shop, &json!({"queue": "mail", "payload": "real"})).await;
     expire().await;
-    // The entity with the name of the queue is in its shard, which then has all 10,000 letters.
-    for count in [4999_usize, 4999] {
+    // The entity with the name of the queue is in its shard, which then has more letters than 0.1.5 kept.
+    for count in [5000_usize, 5000] {
         shop.cluster.entity::<Filler>("mail").ask(count).await.expect("a healthy cluster answers");
     }
     expire().await;
     let letters = shop.get(LETTERS).await_answer().await.is(200).body;
     assert_eq!(letters["data"][0]["tag"], failed);
-    assert_eq!(letters["data"][1]["error"], "its deadline passed before its first attempt", "there was room for it");
+    assert_eq!(letters["data"][1]["error"], "its deadline passed before its first attempt");
+    let mut count = 0;
+    let mut after = None;
+    loop {
+        let page = shop.cluster.dead_letters(after, 100).await.expect("a page");
+        count += page.data.len();
+        after = page.data.last().map(|letter| letter.id);
+        if !page.has_more {
+            break;
+        }
+    }
+    assert_eq!(count, 10_003);
     retry(&shop, &letters["data"][0]).await;
     assert_eq!(payloads(&lease(&shop, 0, "mail", json!({"wait": "20s"})).await), [&json!("real")]);
     shop.stop().await;

@@ -8,7 +8,10 @@ fn items_stay_readable() {
     let items: [(&[u8], Item); 3] = [
         (&[16, 1, 2], Item::TellsDone { source: ShardId(1), below: 2 }),
         (&[17, 1, 2, 3], Item::TimerPostponed { at_ms: 1, number: 2, until_ms: 3 }),
-        (&[18, 1, 2, 2, b'n', b'o'], Item::TimerGivenUp { at_ms: 1, number: 2, error: "no".into() }),
+        (
+            &[18, 1, 2, 2, b'n', b'o'],
+            Item::TimerGivenUp { at_ms: 1, number: 2, error: "no".into(), pool: Default::default() },
+        ),
     ];
     for (stored, item) in items {
         assert_eq!(wire::decode::<Item>("item", stored).expect("readable"), item);

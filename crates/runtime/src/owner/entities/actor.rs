@@ -411,10 +411,10 @@ impl EntityActor {
             effects.push(Effect::StartVersion(self.next_base()));
         }
         for effect in &mut effects {
-            if let Effect::TaskLetter { task, attempts, error } = effect
-                && !self.session().others.supports(Feature::TaskLetters)
+            if let Effect::DeadLetter { task, attempts, error } = effect
+                && self.session().others.supports(Feature::KeptLetters)
             {
-                *effect = Effect::dead_letter(task.clone(), *attempts, error.as_str());
+                *effect = Effect::KeptLetter { task: task.clone(), attempts: *attempts, error: std::mem::take(error) };
             }
         }
         let (key, registry) = (self.key.clone(), self.session().machine.registry());

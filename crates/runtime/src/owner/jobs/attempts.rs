@@ -8,12 +8,15 @@ use crate::{
     },
     replica::{
         TaskContext, TaskError,
-        applied::{QueuedTask, dead_letters::shorten},
+        applied::{
+            QueuedTask,
+            dead_letters::{Pool, shorten},
+        },
         entry::Item,
         registry::{TaskFallback, app_code::Code},
     },
     replication::Machine as _,
-    request::{CausalChain, Cause, CommandReply, CommandRequest},
+    request::{CausalChain, Cause, CommandReply, CommandRequest, JobEnd},
 };
 use metrics::{counter, gauge};
 use quorate_entity::{__private::backoff, EntityKey, Retry, TaskOutcome, TimedTask, Versioned, wire};
@@ -322,7 +325,11 @@ impl Attempts {
 
     /// Sends the result to the entity until it has accepted or finally refused it.
     async fn report(&mut self, result: Result<Vec<u8>, String>) -> Report {
-        let dead = result.as_ref().err().cloned();
+        let end = match (&result, self.session().letter_pool()) {
+            (Ok(_), _) => JobEnd::Done,
+            (Err(error), Pool::Limited) => JobEnd::LimitedLetter(error.clone()),
+            (Err(error), Pool::Kept) => JobEnd::KeptLetter(error.clone()),
+        };
         let command = match self.command(result) {
             Ok(Some(command)) => Some(command),
             Ok(None) => return Report::NotWanted,
@@ -333,7 +340,7 @@ impl Attempts {
         loop {
             let refused = match &command {
                 Some(_) if self.session().machine.is_barred() => None,
-                Some(command) => match self.tell(command, &dead).await {
+                Some(command) => match self.tell(command, &end).await {
                     CommandReply::Done { .. } | CommandReply::Duplicate => return Report::Taken,
                     CommandReply::Rejected(_) => return Report::NotWanted,
                     other => refusal(&other).map(|(_, why)| why),
@@ -366,8 +373,8 @@ impl Attempts {
     }
 
     /// The entity of a job is in the same shard.
-    fn tell(&self, command: &Versioned, dead: &Option<String>) -> impl Future<Output = CommandReply> {
-        let cause = Cause::Task { number: self.number, dead: dead.clone() };
+    fn tell(&self, command: &Versioned, end: &JobEnd) -> impl Future<Output = CommandReply> {
+        let cause = Cause::Task { number: self.number, end: end.clone() };
         let request = CommandRequest::new(self.from.clone(), command.clone(), cause, self.chain);
         self.jobs.entities.command(CommandRequest { traceparent: Traceparent::current(), ..request })
     }

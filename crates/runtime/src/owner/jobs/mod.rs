@@ -25,7 +25,7 @@ use crate::replica::{
 use attempts::Attempts;
 use parking_lot::Mutex;
 use queues::Queues;
-use quorate_entity::Retry;
+use quorate_entity::{Retry, codec::Tail};
 use quorate_telemetry::Traceparent;
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -124,7 +124,8 @@ pub fn deadline_ms(queued: &QueuedTask, of_queue: Option<Duration>) -> Option<u6
 pub async fn give_up(session: &Session, number: u64, error: String) {
     let error = shorten(error);
     tracing::warn!(shard = %session.shard, number, error, "an effect is given up and becomes a dead letter");
-    session.submitter.upkeep(&Item::GiveUp { number, at_ms: session.clock.now_ms(), error }).await;
+    let pool = Tail(session.letter_pool());
+    session.submitter.upkeep(&Item::GiveUp { number, at_ms: session.clock.now_ms(), error, pool }).await;
 }
 
 pub fn count_given_up(kind: &'static str, handler: &str) {

@@ -140,7 +140,7 @@ mod tests {
             request("a", effect(2, 7), None),
             request("a", effect(1, 8), None),
             request("a", Cause::Timer { at_ms: 5, number: 7 }, None),
-            request("a", Cause::Task { number: 7, dead: None }, None),
+            request("a", Cause::Task { number: 7, end: crate::request::JobEnd::Done }, None),
         ];
         let in_flight = InFlight::default();
         for first in &requests {

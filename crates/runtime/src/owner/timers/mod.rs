@@ -108,8 +108,7 @@ async fn fire(session: &Arc<Session>, firing: &Firing, at_ms: u64, number: u64, 
     }
     let request = CommandRequest::new(timer.entity, timer.command, Cause::Timer { at_ms, number }, timer.chain);
     let entity = request.key.clone();
-    let put_off =
-        |refusal| firing.refused.lock().next_step(at_ms, number, refusal, session.clock.now_ms(), &session.options);
+    let put_off = |refusal| firing.refused.lock().next_step(at_ms, number, refusal, session);
     let reply = session.others.command(request, FIRE_TIMEOUT).await;
     firing.unread.note(&entity, UnreadablePart::Timer, &reply);
     match reply {

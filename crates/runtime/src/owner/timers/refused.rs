@@ -2,9 +2,10 @@
 
 use crate::{
     clock::millis,
-    owner::jobs,
-    replica::{Options, applied::dead_letters::shorten, entry::Item},
+    owner::{jobs, session::Session},
+    replica::{applied::dead_letters::shorten, entry::Item},
 };
+use quorate_entity::codec::Tail;
 use std::collections::BTreeMap;
 
 /// Each attempt costs a write, so a pause is half of the wait so far, within these bounds.
@@ -29,9 +30,10 @@ impl RefusedTimers {
         at_ms: u64,
         number: u64,
         refusal: Option<(&'static str, String)>,
-        now_ms: u64,
-        options: &Options,
+        session: &Session,
     ) -> Item {
+        let now_ms = session.clock.now_ms();
+        let options = &session.options;
         let mut waiting = self.0.remove(&(at_ms, number)).unwrap_or(Waiting { since_ms: now_ms, refusals: 0 });
         self.0 = self.0.split_off(&(at_ms.saturating_sub(FORGOTTEN_MS), 0));
         let waited_ms = now_ms.saturating_sub(waiting.since_ms);
@@ -41,7 +43,7 @@ impl RefusedTimers {
             if waiting.refusals >= options.refusals_max && waited_ms >= millis(options.refusals_for) {
                 tracing::warn!(error, "a timer is given up and becomes a dead letter");
                 jobs::count_given_up("tell", "");
-                return Item::TimerGivenUp { at_ms, number, error: shorten(error) };
+                return Item::TimerGivenUp { at_ms, number, error: shorten(error), pool: Tail(session.letter_pool()) };
             }
         }
         let until_ms = now_ms.max(at_ms).saturating_add((waited_ms / 2).clamp(PAUSE_MIN_MS, PAUSE_MAX_MS));

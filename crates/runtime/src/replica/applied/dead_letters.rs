@@ -5,26 +5,23 @@
 //! keeps the idempotency key of its handler. A tell cannot take effect twice: it is given up only while its receiver
 //! reports that it has not accepted it.
 //!
-//! Each letter is in a [`Pool`], and pushes out only letters of that pool. The log entry names the pool, so all replicas
-//! drop the same letters, whichever release they run.
+//! A letter stays until somebody retries or discards it. Only a cluster with a member of format 6 has a limit, which that
+//! member enforces. The log entry names the [`Pool`] of each letter, so all replicas drop the same ones.
 //!
 //! A dead letter is no entity, so that an effect can leave the outbox, or return to it, in one log entry.
 
 use super::Outgoing;
-use crate::{
-    replica::rows::{RowKind, decode, encode, keys, overlay::Overlay},
-    request::AskPlace,
-};
+use crate::replica::rows::{RowKind, decode, encode, keys, overlay::Overlay};
+use bytes::Bytes;
 use quorate_entity::{EntityKey, ShardId, codec::Tail};
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeSet, fmt, ops::Deref, str::FromStr};
+use std::{collections::BTreeSet, fmt, str::FromStr};
 
-/// Maximum number of dead letters per shard and pool. One more removes the oldest. This is a constant and not an option,
-/// because all replicas must use the same value.
-pub const LETTERS_MAX: usize = 10_000;
-/// Number of keys read at once when a replica opens.
-const LOAD_STEP: usize = 64;
+/// Maximum number of a shard's letters in [`Pool::Limited`]. One more removes the oldest.
+pub const LIMITED_MAX: usize = 10_000;
+/// Number of letters that a scan reads at once.
+const SCAN_STEP: usize = 64;
 /// Maximum length of a stored error text, in bytes.
 const ERROR_BYTES_MAX: usize = 2048;
 /// Entity type for the answers to requests about dead letters. Real entity types contain no hyphen.
@@ -39,19 +36,20 @@ pub struct DeadLetter {
     pub error: String,
     /// When it was given up, in milliseconds since the epoch.
     pub at_ms: u64,
-    /// The letters with which it shares a limit. Must stay the last field.
+    /// Must stay the last field.
     #[serde(default)]
     pub pool: Tail<Pool>,
 }
 
-/// The dead letters that share a limit. The names are stored.
+/// Decides whether later dead letters can push a letter out. The names are stored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Pool {
-    /// Jobs, tells and timers, and the tasks that failed before all members had the feature `TaskLetters`.
+    /// It was made before all members had the feature `KeptLetters`. Only other such letters push it out.
     #[default]
-    Common,
-    /// The tasks of queues, which can fail in great numbers.
-    Tasks,
+    Limited,
+    /// Nothing pushes it out.
+    #[serde(rename = "Tasks")]
+    Kept,
 }
 
 /// Identifies an effect in the whole cluster. Written `3_17`, after a prefix for its kind.
@@ -94,85 +92,95 @@ impl EffectId {
     }
 }
 
-/// The numbers of a shard's dead letters. The letters themselves are rows.
+/// A shard's dead letters. They are rows, so their number costs no memory, and no time when a replica opens.
 #[derive(Default)]
 pub struct DeadLetters {
-    numbers: BTreeSet<u64>,
-    /// Those of `numbers` that are in [`Pool::Tasks`].
-    tasks: BTreeSet<u64>,
+    /// Number of the letters with numbers up to `counted_up_to`.
+    count: usize,
+    counted_up_to: u64,
+    /// The numbers in [`Pool::Limited`]. They are read when that pool gets a letter.
+    limited: Option<BTreeSet<u64>>,
 }
 
 impl DeadLetters {
-    pub(super) fn load(rows: &Overlay) -> Result<Self, Error> {
-        let mut loaded = Self::default();
-        let mut start = keys::dead_letter(0);
-        loop {
-            let page = rows.scan(&start, RowKind::DeadLetter.end(), LOAD_STEP)?;
-            let Some((last, _)) = page.last() else { return Ok(loaded) };
-            start = keys::join(&[last, &[0]]);
-            for (key, value) in &page {
-                let Some(number) = keys::parse_number(key) else { continue };
-                loaded.numbers.insert(number);
-                // A damaged letter is reported when it is read. It must not keep the shard from opening.
-                if decode::<DeadLetter>(value).is_ok_and(|letter| *letter.pool == Pool::Tasks) {
-                    loaded.tasks.insert(number);
-                }
-            }
-        }
-    }
-
     pub fn read(&self, rows: &Overlay, number: u64) -> Result<Option<DeadLetter>, Error> {
         rows.value(&keys::dead_letter(number))
     }
 
     /// Dead letters with numbers above `after`, oldest first.
     pub fn after(&self, rows: &Overlay, after: u64, limit: usize) -> Result<Vec<(u64, DeadLetter)>, Error> {
-        let numbers = self.numbers.range(after.saturating_add(1)..).take(limit);
-        let read = numbers.map(|number| Ok(self.read(rows, *number)?.map(|letter| (*number, letter))));
-        read.filter_map(Result::transpose).collect()
+        scan(rows, after, limit)?.into_iter().map(|(number, row)| Ok((number, decode(&row)?))).collect()
     }
 
-    /// Stores a letter, and drops the oldest ones of its pool if that has too many. Returns the asks among those.
-    pub(super) fn add(&mut self, rows: &mut Overlay, number: u64, letter: &DeadLetter) -> Result<Vec<AskPlace>, Error> {
-        let (pool, mut dropped_asks) = (*letter.pool, Vec::new());
+    /// The number of letters. It may be too low until [`DeadLetters::count_more`] has returned `false`.
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    /// Counts a few more of the stored letters. Returns `false` if all are counted.
+    pub fn count_more(&mut self, rows: &Overlay) -> Result<bool, Error> {
+        let page = scan(rows, self.counted_up_to, SCAN_STEP)?;
+        self.count += page.len();
+        self.counted_up_to = page.last().map_or(u64::MAX, |(number, _)| *number);
+        Ok(!page.is_empty())
+    }
+
+    /// Stores a letter. If its pool is limited and has too many, drops the oldest ones.
+    pub(super) fn add(&mut self, rows: &mut Overlay, number: u64, letter: &DeadLetter) -> Result<(), Error> {
         rows.replicated().put(keys::dead_letter(number), encode(letter)?);
-        self.numbers.insert(number);
-        if pool == Pool::Tasks {
-            self.tasks.insert(number);
+        if number <= self.counted_up_to {
+            self.count += 1;
         }
-        while let Some(oldest) = self.excess(pool) {
-            tracing::error!(oldest, ?pool, "there are more than {LETTERS_MAX} dead letters; the oldest is dropped");
-            let dropped = rows.get(&keys::dead_letter(oldest))?.and_then(|row| decode::<DeadLetter>(&row).ok());
-            dropped_asks.extend(dropped.and_then(|dropped| dropped.outgoing.delivery.ask_place()));
+        if *letter.pool == Pool::Kept {
+            return Ok(());
+        }
+        let mut limited = match self.limited.take() {
+            Some(limited) => limited,
+            None => read_limited(rows)?,
+        };
+        limited.insert(number);
+        while limited.len() > LIMITED_MAX
+            && let Some(oldest) = limited.pop_first()
+        {
+            tracing::error!(
+                oldest,
+                "a dead letter is dropped: a shard keeps {LIMITED_MAX} until all nodes are upgraded"
+            );
             self.delete(rows, oldest);
         }
-        Ok(dropped_asks)
+        self.limited = Some(limited);
+        Ok(())
     }
 
-    /// The oldest letter of a pool that has too many.
-    fn excess(&self, pool: Pool) -> Option<u64> {
-        let tasks = self.tasks.len();
-        match pool {
-            Pool::Tasks if tasks > LETTERS_MAX => self.tasks.first().copied(),
-            Pool::Common if self.numbers.len() - tasks > LETTERS_MAX => {
-                self.numbers.difference(&self.tasks).next().copied()
-            }
-            Pool::Tasks | Pool::Common => None,
-        }
-    }
-
+    /// The letter must exist.
     pub(super) fn delete(&mut self, rows: &mut Overlay, number: u64) {
-        self.numbers.remove(&number);
-        self.tasks.remove(&number);
         rows.replicated().delete(keys::dead_letter(number));
+        if number <= self.counted_up_to {
+            self.count -= 1;
+        }
+        if let Some(limited) = &mut self.limited {
+            limited.remove(&number);
+        }
     }
 }
 
-impl Deref for DeadLetters {
-    type Target = BTreeSet<u64>;
+/// The rows of the letters with numbers above `after`.
+fn scan(rows: &Overlay, after: u64, limit: usize) -> Result<Vec<(u64, Bytes)>, Error> {
+    let Some(first) = after.checked_add(1) else { return Ok(Vec::new()) };
+    let page = rows.scan(&keys::dead_letter(first), RowKind::DeadLetter.end(), limit)?;
+    Ok(page.into_iter().filter_map(|(key, row)| Some((keys::parse_number(&key)?, row))).collect())
+}
 
-    fn deref(&self) -> &Self::Target {
-        &self.numbers
+fn read_limited(rows: &Overlay) -> Result<BTreeSet<u64>, Error> {
+    let mut limited = BTreeSet::new();
+    let mut after = 0;
+    loop {
+        let page = scan(rows, after, SCAN_STEP)?;
+        let Some((last, _)) = page.last() else { return Ok(limited) };
+        after = *last;
+        // A damaged letter is reported when it is read. It must not stop the shard.
+        let is_kept = |row: &Bytes| decode::<DeadLetter>(row).is_ok_and(|letter| *letter.pool == Pool::Kept);
+        limited.extend(page.iter().filter(|(_, row)| !is_kept(row)).map(|(number, _)| *number));
     }
 }
 

@@ -16,7 +16,7 @@ use crate::{
         entry::{EffectRef, KeyRef, KeyedAnswer},
         rows::overlay::Overlay,
     },
-    request::{AskPlace, AskPlaces, CausalChain},
+    request::{AskPlaces, CausalChain},
 };
 use quorate_entity::{AskOutcome, EntityKey, TimedTask, Versioned, codec::Tail};
 use quorate_storage::Error;
@@ -45,13 +45,7 @@ impl EffectWriter<'_> {
         let Some(outgoing) = self.outbox.get(&number).cloned() else { return Ok(()) };
         self.outbox.remove(self.overlay, number);
         let letter = DeadLetter { outgoing, error, at_ms, pool: Tail(pool) };
-        self.letters.add(self.overlay, number, &letter)?.into_iter().for_each(|dropped| self.lose_ask(dropped));
-        Ok(())
-    }
-
-    /// The sender of an ask must not wait for ever for a dead letter that is deleted.
-    fn lose_ask(&mut self, place: AskPlace) {
-        self.outbox.store_outcome(place, AskOutcome::Lost);
+        self.letters.add(self.overlay, number, &letter)
     }
 
     /// `places` goes with the effects of one change.
@@ -99,12 +93,12 @@ impl EffectWriter<'_> {
             EffectRef::DeadLetter { task, attempts, error } => {
                 let queued = QueuedTask { attempts, ..QueuedTask::new(task, now_ms) };
                 self.add_outgoing(from, Delivery::Task(queued), chain);
-                self.bury(Pool::Common, self.meta.next_effect, now_ms, shorten(error))?;
+                self.bury(Pool::Limited, self.meta.next_effect, now_ms, shorten(error))?;
             }
-            EffectRef::TaskLetter { task, attempts, error } => {
+            EffectRef::KeptLetter { task, attempts, error } => {
                 let queued = QueuedTask { attempts, ..QueuedTask::new(task, now_ms) };
                 self.add_outgoing(from, Delivery::Task(queued), chain);
-                self.bury(Pool::Tasks, self.meta.next_effect, now_ms, shorten(error))?;
+                self.bury(Pool::Kept, self.meta.next_effect, now_ms, shorten(error))?;
             }
             // They change the entity itself: see `AppliedState::apply_change`.
             EffectRef::Erase | EffectRef::ForgetHistory | EffectRef::StartVersion(_) | EffectRef::Retire => {}
@@ -148,7 +142,8 @@ impl EffectWriter<'_> {
     ) -> Result<(), Error> {
         let Some(letter) = self.take_letter(number, answer)? else { return Ok(()) };
         if let Some(place) = letter.outgoing.delivery.ask_place() {
-            self.lose_ask(place);
+            // The sender of an ask must not wait for ever for a dead letter that is deleted.
+            self.outbox.store_outcome(place, AskOutcome::Lost);
         }
         if let Some(command) = notice {
             let from = letter.outgoing.from;

@@ -14,7 +14,7 @@ use crate::{
             moving::{Access, Step, tracking},
         },
     },
-    request::{AskPlaces, Cause},
+    request::{AskPlaces, Cause, JobEnd},
 };
 use quorate_entity::{__private::invariant, EntityKey, GroupId};
 use quorate_storage::Error;
@@ -134,20 +134,18 @@ impl AppliedState {
                 }
                 Ok(Outcome::Done)
             }
-            Item::TimerGivenUp { at_ms, number, error } => {
+            Item::TimerGivenUp { at_ms, number, error, pool } => {
                 // No effect gets this number if the timer is gone.
                 let tell = self.meta.next_effect + 1;
                 self.effect_writer().move_timer(at_ms, number)?;
-                done(self.effect_writer().bury(Pool::Common, tell, at_ms, error))
+                done(self.effect_writer().bury(*pool, tell, at_ms, error))
             }
             Item::SetStopped { key, stopped, answer } => done(self.set_stopped(key, stopped, answer)),
             Item::ForgetKeys { before_ms, limit } => {
                 done(self.answers.forget(&mut self.overlay, before_ms, limit as usize))
             }
             Item::Feed(step) => done(self.feed.step(&mut self.overlay, self.current_entry.index, step)),
-            Item::GiveUp { number, at_ms, error } => {
-                done(self.effect_writer().bury(Pool::Common, number, at_ms, error))
-            }
+            Item::GiveUp { number, at_ms, error, pool } => done(self.effect_writer().bury(*pool, number, at_ms, error)),
             Item::RetryDeadLetter { number, at_ms, answer } => {
                 done(self.effect_writer().retry_letter(number, at_ms, answer))
             }
@@ -317,10 +315,13 @@ impl AppliedState {
                 }
             }
             Cause::Timer { at_ms, number } => _ = self.timers.remove(&mut self.overlay, *at_ms, *number)?,
-            Cause::Task { number, dead: Some(error) } => {
-                self.effect_writer().bury(Pool::Common, *number, now_ms, error.clone())?
+            Cause::Task { number, end: JobEnd::LimitedLetter(error) } => {
+                self.effect_writer().bury(Pool::Limited, *number, now_ms, error.clone())?
             }
-            Cause::Task { number, dead: None } => self.outbox.remove(&mut self.overlay, *number),
+            Cause::Task { number, end: JobEnd::KeptLetter(error) } => {
+                self.effect_writer().bury(Pool::Kept, *number, now_ms, error.clone())?
+            }
+            Cause::Task { number, end: JobEnd::Done } => self.outbox.remove(&mut self.overlay, *number),
         }
         Ok(())
     }

@@ -175,7 +175,7 @@ fn an_effect_of_the_shard_itself_takes_effect_once_and_leaves_no_rows() {
 fn a_dead_letter_can_no_longer_take_effect() {
     let mut state = state();
     entry(&mut state, 1, vec![change(Cause::Client, vec![tell()])]);
-    let give_up = Item::GiveUp { number: 1, at_ms: 1, error: "no".into() };
+    let give_up = Item::GiveUp { number: 1, at_ms: 1, error: "no".into(), pool: Default::default() };
     assert_eq!(entry(&mut state, 2, vec![give_up, change(own_effect(1), vec![])]), [Outcome::Done, Outcome::Duplicate]);
     assert!(state.has_received(GroupId(3), 1) && !state.has_received(GroupId(3), 2), "the next number is not used yet");
 }
@@ -185,7 +185,7 @@ fn late_copy_of_a_dead_letter_has_no_effect_after_the_next_tell_although_a_task_
     let mut sender = state();
     entry(&mut sender, 1, vec![change(Cause::Client, vec![Effect::job("mail", "tag", ()), tell(), tell()])]);
     assert_eq!(sender.first_waiting_tell(), 2);
-    entry(&mut sender, 2, vec![Item::GiveUp { number: 2, at_ms: 1, error: "no".into() }]);
+    entry(&mut sender, 2, vec![Item::GiveUp { number: 2, at_ms: 1, error: "no".into(), pool: Default::default() }]);
     let received = |number, done_below| change(Cause::Effect { source: GroupId(0), number, done_below }, vec![]);
     let outcomes = entry(&mut state(), 1, vec![received(3, sender.first_waiting_tell()), received(2, 2)]);
     assert_eq!(outcomes, [Outcome::Changed { version: 0 }, Outcome::Duplicate]);

@@ -144,7 +144,7 @@ pub enum EffectRef<'a> {
         error: String,
     },
     Retire,
-    TaskLetter {
+    KeptLetter {
         task: Task,
         attempts: u32,
         error: String,
@@ -227,7 +227,7 @@ mod tests {
                 Effect::ForgetHistory,
                 Effect::StartVersion(77),
                 Effect::dead_letter(task.clone(), 4, "no"),
-                Effect::TaskLetter { task, attempts: 5, error: "no".into() },
+                Effect::KeptLetter { task, attempts: 5, error: "no".into() },
                 Effect::JoinEvents,
                 Effect::Retire,
                 Effect::Gather { tag: "reserve".into(), entity_type: "stock".into(), count: 300 },

@@ -148,6 +148,8 @@ impl RowKind {
         use RowKind::*;
         match self {
             Entity | Event | Answer | AnswerExpiry | Timer | TimerName | Outbox | DeadLetter | Received => true,
+            // The fault for which an operator has stopped an entity comes back with its data.
+            Stopped => true,
             // The head of the shard has the counters and the origins.
             Meta | Origins => false,
             // They follow from the rest, and the app declares its indexes again.
@@ -159,7 +161,7 @@ impl RowKind {
             // They only help an operator to find a recent fault.
             RejectedTell => false,
             // They belong to an operator's actions in this cluster.
-            Stopped | Hold | Restoring | Outflow | TrackedKeys | FeedSent | Intake | Inheritance => false,
+            Hold | Restoring | Outflow | TrackedKeys | FeedSent | Intake | Inheritance => false,
         }
     }
 

@@ -5,7 +5,7 @@ use crate::{
         applied::{AppliedState, Delivery, QueuedTask},
         entry::{Change, Item, KeyedAnswer, Outcome},
     },
-    request::{CausalChain, Cause},
+    request::{CausalChain, Cause, JobEnd},
 };
 use quorate_entity::{Effect, GroupId, TimedTask, Versioned};
 use quorate_storage::MemoryStorage;
@@ -52,7 +52,21 @@ fn queued(state: &AppliedState, number: u64) -> &QueuedTask {
 }
 
 fn give_up(state: &mut AppliedState, number: u64, at_ms: u64) {
-    apply(state, Item::GiveUp { number, at_ms, error: "no".into() });
+    apply(state, Item::GiveUp { number, at_ms, error: "no".into(), pool: Tail(Pool::Limited) });
+}
+
+fn count(state: &mut AppliedState) -> usize {
+    while state.letters.count_more(&state.overlay).expect("readable") {}
+    state.letters.count()
+}
+
+fn has(state: &AppliedState, number: u64) -> bool {
+    state.letters.read(&state.overlay, number).expect("readable").is_some()
+}
+
+fn add_kept(state: &mut AppliedState) -> u64 {
+    let task = quorate_entity::Task::new("mail", "t", Vec::<u8>::new());
+    ask_for(state, Effect::KeptLetter { task, attempts: 1, error: "no".into() }, 1)
 }
 
 fn retry(state: &mut AppliedState, number: u64, at_ms: u64) {
@@ -70,14 +84,14 @@ fn what_is_given_up_moves_from_the_outbox_to_the_dead_letters() {
     assert_eq!((letter.error.as_str(), letter.at_ms, &letter.outgoing.from), ("no", 10, &entity()));
     assert!(matches!(letter.outgoing.delivery, Delivery::Task(QueuedTask { attempts: 1, .. })));
     give_up(&mut state, number, 11);
-    assert_eq!(state.letters.len(), 1, "a second time changes nothing");
+    assert_eq!(count(&mut state), 1, "a second time changes nothing");
 }
 
 #[test]
 fn a_task_whose_end_is_told_to_its_entity_leaves_a_letter_in_the_same_entry() {
     let mut state = state();
     let number = ask_for(&mut state, Effect::job("mail", "welcome", vec![1]), 5);
-    let cause = Cause::Task { number, dead: Some("no".into()) };
+    let cause = Cause::Task { number, end: JobEnd::KeptLetter("no".into()) };
     let (events, effects) = (Vec::new(), Vec::new());
     let chain = CausalChain::default();
     let told = Change { key: entity(), base_version: 0, at_ms: 8, events, effects, cause, chain, answer: None };
@@ -94,7 +108,7 @@ fn a_retried_task_begins_anew_under_a_new_number_and_its_first_ones_key() {
     apply(&mut state, Item::TaskFailed { number: first, attempts: 3, retry_at_ms: 90, error: "no".into() });
     give_up(&mut state, first, 105);
     retry(&mut state, first, 1000);
-    assert!(state.letters.is_empty() && state.letters.read(&state.overlay, first).unwrap().is_none());
+    assert_eq!(count(&mut state), 0);
     let second = state.meta.next_effect;
     assert!(second > first);
     let task = queued(&state, second);
@@ -116,7 +130,7 @@ fn a_retried_tell_has_a_new_number_and_a_discarded_one_is_gone() {
     retry(&mut state, first, 3);
     apply(&mut state, Item::DiscardDeadLetter { number: second, answer: None, notice: None });
     assert_eq!(state.outbox.keys().copied().collect::<Vec<_>>(), [second + 1]);
-    assert!(state.letters.is_empty());
+    assert_eq!(count(&mut state), 0);
     retry(&mut state, first, 4);
     apply(&mut state, Item::DiscardDeadLetter { number: first, answer: None, notice: None });
     assert_eq!(state.outbox.len(), 1, "what is gone is neither retried nor discarded again");
@@ -143,45 +157,53 @@ fn the_answer_to_a_request_is_kept_with_what_it_did_and_only_then() {
 }
 
 #[test]
-fn the_oldest_letter_goes_when_there_are_too_many() {
-    let mut state = state();
-    for _ in 0..=LETTERS_MAX {
-        let number = ask_for(&mut state, Effect::job("mail", "t", Vec::<u8>::new()), 1);
-        give_up(&mut state, number, 2);
-    }
-    assert_eq!((state.letters.len(), state.letters.first()), (LETTERS_MAX, Some(&2)));
-    assert!(
-        state.letters.read(&state.overlay, 1).unwrap().is_none()
-            && state.letters.read(&state.overlay, 2).unwrap().is_some()
-    );
-}
-
-#[test]
-fn letters_push_out_only_those_of_their_own_pool_also_after_a_restart() {
+fn only_limited_letters_push_each_other_out_also_after_a_restart() {
     let mut state = state();
     let task = || quorate_entity::Task::new("mail", "t", Vec::<u8>::new());
-    let job_fails = |state: &mut AppliedState| ask_for(state, Effect::dead_letter(task(), 1, "no"), 1);
-    let task_fails = |state: &mut AppliedState| {
-        ask_for(state, Effect::TaskLetter { task: task(), attempts: 1, error: "no".into() }, 1)
-    };
-    let has = |state: &AppliedState, number| state.letters.read(&state.overlay, number).expect("readable").is_some();
-    let job = job_fails(&mut state);
-    let tasks: Vec<u64> = (0..LETTERS_MAX).map(|_| task_fails(&mut state)).collect();
+    let add_limited = |state: &mut AppliedState| ask_for(state, Effect::dead_letter(task(), 1, "no"), 1);
+    let kept = add_kept(&mut state);
+    let limited: Vec<u64> = (0..LIMITED_MAX).map(|_| add_limited(&mut state)).collect();
+    for _ in 0..LIMITED_MAX {
+        add_kept(&mut state);
+    }
+    assert_eq!(count(&mut state), 2 * LIMITED_MAX + 1);
     state.settle().expect("written");
     state.load().expect("read");
-    task_fails(&mut state);
-    assert_eq!([job, tasks[0], tasks[1]].map(|number| has(&state, number)), [true, false, true]);
-
-    let jobs: Vec<u64> = (1..LETTERS_MAX).map(|_| job_fails(&mut state)).collect();
-    assert!(has(&state, job), "the letters of tasks take none of its room");
-    job_fails(&mut state);
-    job_fails(&mut state);
-    assert_eq!([job, jobs[0], jobs[1], tasks[1]].map(|number| has(&state, number)), [false, false, true, true]);
-    assert_eq!(state.letters.len(), 2 * LETTERS_MAX);
+    add_limited(&mut state);
+    assert_eq!([kept, limited[0], limited[1]].map(|number| has(&state, number)), [true, false, true]);
+    apply(&mut state, Item::DiscardDeadLetter { number: limited[2], answer: None, notice: None });
+    add_limited(&mut state);
+    assert!(has(&state, limited[1]), "a discarded letter makes room");
+    assert_eq!(count(&mut state), 2 * LIMITED_MAX + 1);
 }
 
 #[test]
-fn letter_of_the_common_pool_has_the_bytes_of_format_6() {
+fn count_includes_the_changes_on_both_sides_of_its_position() {
+    let mut state = state();
+    let waiting = ask_for(&mut state, Effect::job("mail", "t", vec![1]), 1);
+    let letters: Vec<u64> = (0..2 * SCAN_STEP).map(|_| add_kept(&mut state)).collect();
+    assert!(state.letters.count_more(&state.overlay).expect("readable"));
+    for number in [letters[0], letters[SCAN_STEP - 1], letters[SCAN_STEP]] {
+        apply(&mut state, Item::DiscardDeadLetter { number, answer: None, notice: None });
+    }
+    give_up(&mut state, waiting, 2);
+    add_kept(&mut state);
+    assert_eq!(count(&mut state), 2 * SCAN_STEP - 1);
+    add_kept(&mut state);
+    assert_eq!(state.letters.count(), 2 * SCAN_STEP);
+}
+
+#[test]
+fn limited_ends_have_the_bytes_of_format_6() {
+    let item = Item::GiveUp { number: 1, at_ms: 2, error: "no".into(), pool: Tail(Pool::Limited) };
+    assert_eq!(encode(&item).expect("encodes"), [5, 1, 2, 2, b'n', b'o']);
+    for (end, old) in [(JobEnd::Done, None), (JobEnd::LimitedLetter("no".into()), Some("no"))] {
+        assert_eq!(encode(&end).expect("encodes"), encode(&old).expect("encodes"));
+    }
+}
+
+#[test]
+fn limited_letter_has_the_bytes_of_format_6() {
     let mut state = state();
     let number = ask_for(&mut state, Effect::job("mail", "t", vec![1]), 1);
     give_up(&mut state, number, 2);
@@ -229,7 +251,7 @@ fn the_entity_of_a_discarded_task_is_told_once() {
     for _ in 0..2 {
         apply(&mut state, Item::DiscardDeadLetter { number, answer: None, notice: Some(notice.clone()) });
     }
-    assert!(state.letters.is_empty());
+    assert_eq!(count(&mut state), 0);
     let told: Vec<_> = state.outbox.values().map(|outgoing| outgoing.delivery.clone()).collect();
     assert_eq!(told, [Delivery::Tell { to: entity(), command: notice }]);
 }

@@ -50,7 +50,8 @@ fn has_entity_rows(kind: Option<RowKind>) -> bool {
 /// on every replica, whether or not rows are flushed. Leases and cursors use effect numbers, which do not count.
 /// Call it when the state is settled.
 pub fn is_empty(rows: &Overlay, meta: &Meta, ignored: Ignored) -> Result<bool, Error> {
-    for kind in copied_kinds() {
+    // A stop is no data, so an operator can stop an entity before it is restored.
+    for kind in copied_kinds().filter(|kind| *kind != RowKind::Stopped) {
         let ignored_types = if has_entity_rows(Some(kind)) { ignored.types() } else { &[] };
         if has_rows_besides(rows, kind, ignored_types)? {
             return Ok(false);

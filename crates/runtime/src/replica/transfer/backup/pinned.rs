@@ -4,7 +4,7 @@ use super::{
     Part,
     cursor::Cursor,
     segments::{Entity, SEGMENT_BYTES_MAX, Segments},
-    types::{CHUNK_BYTES, CHUNK_PAIRS, Pairs, ShardHead, copied_kinds, encode_chunk},
+    types::{CHUNK_BYTES, CHUNK_PAIRS, COPIED_STOP, Pairs, ShardHead, copied_kinds, encode_chunk},
 };
 use crate::replica::{
     applied::{AppliedState, EventRow},
@@ -33,6 +33,7 @@ pub struct Pinned {
     head: ShardHead,
     state: Overlay,
     segment_bytes_max: usize,
+    has_stops: bool,
     /// `None` before the first part, after the last one, and after an error.
     reader: Mutex<Option<Reader>>,
 }
@@ -81,7 +82,14 @@ impl Pinned {
 
     pub(super) fn with_segments(state: &mut AppliedState, segment_bytes_max: usize) -> Result<Self, Error> {
         state.settle()?;
-        Ok(Self { head: state.head(), state: state.overlay.pin(), segment_bytes_max, reader: Mutex::new(None) })
+        let reader = Mutex::new(None);
+        Ok(Self { head: state.head(), state: state.overlay.pin(), segment_bytes_max, has_stops: true, reader })
+    }
+
+    /// Leaves out the marks of stopped entities, which a backup of format 6 must not have.
+    #[must_use]
+    pub fn without_stops(self) -> Self {
+        Self { has_stops: false, ..self }
     }
 
     /// The shard's log position and counters at the time of the pin.
@@ -96,7 +104,7 @@ impl Pinned {
         let number: u64 = after.map_or(Ok(0), decode)?;
         let mut kept = self.reader.lock();
         let reader = kept.take().filter(|reader| reader.parts <= number);
-        let mut reader = reader.unwrap_or_else(|| Reader::new(self.segment_bytes_max));
+        let mut reader = reader.unwrap_or_else(|| Reader::new(self.segment_bytes_max, self.has_stops));
         while let Some(pairs) = reader.next_part(&self.state)? {
             if reader.parts > number {
                 let next = Some(encode(&reader.parts)?);
@@ -110,8 +118,9 @@ impl Pinned {
 }
 
 impl Reader {
-    fn new(segment_bytes_max: usize) -> Self {
+    fn new(segment_bytes_max: usize, has_stops: bool) -> Self {
         let kinds = copied_kinds().filter(|kind| !matches!(kind, RowKind::Entity | RowKind::Event));
+        let kinds = kinds.filter(|kind| has_stops || *kind != RowKind::Stopped);
         Self {
             parts: 0,
             kinds: kinds.map(Cursor::of).collect(),
@@ -158,8 +167,12 @@ impl Reader {
         }
         while let Some(kind) = self.kinds.front_mut() {
             if let Some((key, value)) = kind.next(state)? {
-                // The value of such a row is a position in this cluster's log.
-                let value = if RowKind::AnswerExpiry.has(&key) { Bytes::new() } else { value };
+                let value = match RowKind::of(&key) {
+                    // The value of such a row is a position in this cluster's log.
+                    Some(RowKind::AnswerExpiry) => Bytes::new(),
+                    Some(RowKind::Stopped) => Bytes::from_static(COPIED_STOP),
+                    _ => value,
+                };
                 return Ok(Some(Row { key, value, folded: Folded::default() }));
             }
             self.kinds.pop_front();

@@ -156,7 +156,9 @@ impl Reshard {
             |kind: RowKind, key: &[u8]| keys::split_entity(kind, key).map(|(entity, _)| entity).ok_or_else(damaged);
         let number = || keys::parse_number(&key).ok_or_else(damaged);
         let (entity, key, value) = match RowKind::of(&key) {
-            Some(kind @ (RowKind::Entity | RowKind::Event | RowKind::Answer)) => (of_entity(kind, &key)?, key, value),
+            Some(kind @ (RowKind::Entity | RowKind::Event | RowKind::Answer | RowKind::Stopped)) => {
+                (of_entity(kind, &key)?, key, value)
+            }
             Some(RowKind::AnswerExpiry) => {
                 let (_, answer) = keys::parse_answer_expiry(&key).ok_or_else(damaged)?;
                 (of_entity(RowKind::Answer, &answer)?, key, value)

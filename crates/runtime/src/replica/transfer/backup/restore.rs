@@ -10,7 +10,7 @@
 use super::{
     cursor::Cursor,
     emptiness::{Ignored, has_feed_settings, is_feed_setting, leases_and_cursors},
-    types::{BackupId, Origin, ShardHead, Sum, copied_kinds},
+    types::{BackupId, COPIED_STOP, Origin, ShardHead, Sum, copied_kinds},
     validation,
 };
 use crate::replica::{
@@ -371,9 +371,10 @@ impl RestoreWriter<'_> {
         for kind in copied_kinds() {
             let mut rows = Cursor::of(kind);
             while left > 0
-                && let Some((key, _)) = rows.next(self.entities.overlay)?
+                && let Some((key, value)) = rows.next(self.entities.overlay)?
             {
-                if keeps_feed && is_feed_setting(&key) {
+                let is_own_stop = kind == RowKind::Stopped && value != COPIED_STOP;
+                if is_own_stop || (keeps_feed && is_feed_setting(&key)) {
                     continue;
                 }
                 left -= 1;

@@ -155,7 +155,7 @@ fn live_from(state: &mut AppliedState, last: u64, steps: Vec<Step>) {
             }
             Step::EndFirst => Item::EffectsDone(first.into_iter().collect()),
             Step::GiveUpFirst => match first {
-                Some(number) => Item::GiveUp { number, at_ms: 9, error: "no".into() },
+                Some(number) => Item::GiveUp { number, at_ms: 9, error: "no".into(), pool: Default::default() },
                 None => continue,
             },
             Step::Checkpoint => {
@@ -226,7 +226,6 @@ fn rows(state: &AppliedState) -> Vec<(Vec<u8>, Bytes)> {
 fn assert_same(restored: &mut AppliedState, original: &mut AppliedState) {
     assert_eq!(rows(restored), rows(original));
     assert_eq!(*restored.outbox, *original.outbox);
-    assert_eq!(*restored.letters, *original.letters);
     assert_eq!(restored.meta.next_effect, original.meta.next_effect);
     assert_eq!(restored.meta.next_timer, original.meta.next_timer);
     restored.timers.find_next(&restored.overlay).expect("readable");
@@ -243,6 +242,26 @@ fn assert_same(restored: &mut AppliedState, original: &mut AppliedState) {
     }
     for (source, number) in (0..3).flat_map(|source| (1..20).map(move |number| (GroupId(source), number))) {
         assert_eq!(restored.has_received(source, number), original.has_received(source, number));
+    }
+}
+
+/// A replica of format 6 ignores stops when it checks or clears a shard, so the stops from before a restore must stay.
+#[test]
+fn restore_adds_its_stops_and_takes_back_only_those() {
+    let with_stopped = |number| {
+        let mut state = open(&disk());
+        apply_at(&mut state, 1, Item::SetStopped { key: purse(number), stopped: true, answer: None });
+        state
+    };
+    let (head, chunks) = taken(&mut with_stopped(1));
+    for (last, expected) in [(Restore::Open, [true, true]), (Restore::Clear { limit: 100 }, [true, false])] {
+        let mut restored = with_stopped(0);
+        let mut steps = restore_of(&head, &chunks);
+        *steps.last_mut().expect("it ends with `Open`") = last;
+        for next in steps {
+            assert_eq!(step(&mut restored, BackupId(1), next), Outcome::Done);
+        }
+        assert_eq!([0, 1].map(|number| restored.stopped.contains(&purse(number))), expected);
     }
 }
 

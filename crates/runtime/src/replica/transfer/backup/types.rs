@@ -98,6 +98,10 @@ pub const CHUNK_BYTES: usize = 64 << 10;
 /// applied.
 pub const CHUNK_PAIRS: usize = 128;
 
+/// The value of a [`RowKind::Stopped`] in a backup. An operator's stop in the restoring cluster has an empty one, so a
+/// cancelled restore can leave that stop in place, as replicas of format 6 do.
+pub const COPIED_STOP: &[u8] = &[1];
+
 /// The kinds of rows in a backup. The records of entities come last, after the events that they count.
 pub fn copied_kinds() -> impl Iterator<Item = RowKind> {
     let others = RowKind::ALL.iter().copied().filter(|kind| kind.in_backup() && *kind != RowKind::Entity);
@@ -166,6 +170,7 @@ mod tests {
             keys::timer_name(&entity, "n"),
             keys::outbox(1),
             keys::received(GroupId(1), 1),
+            keys::stopped(&entity),
             keys::timer(1, 1),
             keys::answer_expiry(1, &entity, "k"),
         ];

@@ -1,7 +1,7 @@
 //! Checks that the contents of a backup can be decoded completely. Otherwise they must not get into the log that every
 //! replica applies. The same is true of keys that the store would refuse later.
 
-use super::types::{Pairs, ShardHead, decode_chunk};
+use super::types::{COPIED_STOP, Pairs, ShardHead, decode_chunk};
 use crate::replica::{
     applied::{EntityRecord, EventRow, Outgoing, Timer, dead_letters::DeadLetter},
     entry::Kept,
@@ -38,6 +38,9 @@ fn is_valid(head: &ShardHead, key: &[u8], value: &Bytes) -> bool {
             Some((_, 0)) => decode::<u64>(value).is_ok(),
             found => found.is_some() && (value.is_empty() || decode::<AskOutcome>(value).is_ok()),
         },
+        Some(RowKind::Stopped) => {
+            of_entity(RowKind::Stopped, key).is_some_and(<[u8]>::is_empty) && value == COPIED_STOP
+        }
         Some(RowKind::Timer) => {
             let is_timer = keys::parse_timer(key).is_some_and(|(_, number)| number <= head.timers);
             is_timer && decode::<Timer>(value).is_ok_and(|timer| is_settable(&timer))

@@ -140,7 +140,8 @@ impl Family {
     /// One of the things that happen in a shard that serves.
     fn work(&mut self, kind: u8, id: u8, value: u8) {
         let effect = self.parent.outbox.keys().nth(usize::from(value) % 4).copied().unwrap_or_default();
-        let letter = self.parent.letters.first().copied().unwrap_or_default();
+        let letters = self.parent.letters.after(&self.parent.overlay, 0, 1).expect("readable");
+        let letter = letters.first().map_or(0, |(number, _)| *number);
         let item = match kind {
             0 => self.change(id, value, Vec::new()),
             1 => self.change(id, value, vec![Effect::erase()]),
@@ -148,7 +149,7 @@ impl Family {
             3 => self.change(id, value, vec![Effect::schedule::<Note>("t", value.into(), &())]),
             4 => self.change(id, value, vec![Effect::cancel_schedule("t"), Effect::tell::<Note>("n:0", &())]),
             5 => Item::EffectsDone(vec![effect]),
-            6 => Item::GiveUp { number: effect, at_ms: 0, error: String::new() },
+            6 => Item::GiveUp { number: effect, at_ms: 0, error: String::new(), pool: Default::default() },
             7 => Item::RetryDeadLetter { number: letter, at_ms: 0, answer: None },
             8 => Item::SetStopped { key: key(id), stopped: value.is_multiple_of(2), answer: None },
             9 => Item::ForgetKeys { before_ms: value.into(), limit: 3 },
