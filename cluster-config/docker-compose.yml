@@ -112,7 +112,8 @@ services:
       - mirror
       - --url=http://n1:8080,http://n2:8080,http://n3:8080
       - --token-file=/run/secrets/shop
-      - --to=postgresql://quorate@postgres/quorate
+      # The containers' network does not leave this machine. Remove `sslmode` for a database on another one.
+      - --to=postgresql://quorate@postgres/quorate?sslmode=disable
     environment: { PGPASSWORD: "${POSTGRES_PASSWORD:-}" }
     depends_on:
       postgres: { condition: service_started }

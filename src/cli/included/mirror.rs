@@ -14,10 +14,11 @@ use std::time::Duration;
   psql shop -c 'SELECT status, count(*) FROM quorate.orders GROUP BY status'
 Loads everything, and then follows the feed. It waits while PostgreSQL or the cluster is down, and may be killed at any
 time. Of several mirrors with the same schema, the last one writes and the others stand by. It reads the variables
-(PGHOST, PGSSLMODE, ...), the password file and the service files of psql."
+(PGHOST, PGSSLMODE, ...), the password file and the service files of psql. Without sslmode, a server on another machine
+needs a valid certificate for its name."
 )]
 pub(super) struct Mirror {
-    /// The database, as psql takes it: postgresql://USER:PASSWORD@HOST:PORT/DATABASE?sslmode=verify-full
+    /// The database, as psql takes it: postgresql://USER:PASSWORD@HOST:PORT/DATABASE?sslrootcert=FILE
     #[arg(long, value_name = "URL", env = "QUORATE_MIRROR_TO", hide_env_values = true, value_parser = secret)]
     to: Secret,
     /// Schema for the tables and views

@@ -110,6 +110,33 @@ async fn a_self_signed_certificate_works_in_each_mode() {
 }
 
 #[tokio::test]
+async fn another_machine_gets_the_password_only_if_it_is_verified_or_a_mode_is_chosen() {
+    // This address is not one of loopback, but Linux connects it to 127.0.0.1.
+    const REMOTE: &str = "hostaddr=0.0.0.0";
+    let clients = Clients::start().await;
+    let is_refused = async |parameters: &str, reason: &str| {
+        let said = clients.refusal(&format!("{REMOTE} {parameters}")).await;
+        for words in [reason, "sslrootcert=FILE", "sslmode=require", "sslmode=disable"] {
+            assert!(said.contains(words), "{parameters}: {said}");
+        }
+    };
+    is_refused("", "does not offer TLS").await;
+    clients.connect(&clients.to(REMOTE), &[("PGSSLMODE", "disable")]).await;
+    clients.write(".pg_service.conf", 0o644, "[plain]\nsslmode=prefer\n");
+    clients.connect(&clients.to(REMOTE), &[("PGSERVICE", "plain")]).await;
+
+    clients.self_sign("root", CURVE, "root");
+    clients.sign("server", "db.example", "root", SERVER);
+    clients.serve(&["server"]).await;
+    clients.postgres.reconfigure(&[], "host all all all scram-sha-256").await;
+    is_refused("", "no certificate authority").await;
+    is_refused("sslrootcert=~/root.crt host=other.example", "lacks the host other.example").await;
+    for parameters in ["sslrootcert=~/root.crt", "sslmode=require"] {
+        clients.connect(&clients.to(&format!("{REMOTE} {parameters}")), &[]).await;
+    }
+}
+
+#[tokio::test]
 async fn a_chain_needs_authorities_valid_dates_and_the_right_name() {
     let clients = Clients::start().await;
     clients.self_sign("root", RSA, "root");

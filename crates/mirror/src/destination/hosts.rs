@@ -69,6 +69,14 @@ impl Host {
         self.hostaddr.is_none() && self.name.starts_with(['/', '@'])
     }
 
+    /// True for a socket and for loopback. No name but `localhost` counts, because its address can change.
+    pub fn is_local(&self) -> bool {
+        match self.hostaddr.or_else(|| self.name.parse().ok()) {
+            Some(address) => address.to_canonical().is_loopback(),
+            None => self.is_socket() || self.name.eq_ignore_ascii_case("localhost"),
+        }
+    }
+
     /// The name under which the password file lists this host.
     pub fn name_for_password(&self) -> String {
         if self.name == default_directory() { "localhost".into() } else { self.name_or_address() }

@@ -73,7 +73,8 @@ enum Encryption {
 impl Destination {
     /// Reads what `psql` takes as a database: a URL such as `postgresql://user@host:5432/database?sslmode=verify-full`,
     /// pairs such as `host=db dbname=shop`, or a name. libpq's service files and environment variables supply the
-    /// settings that `url` lacks. `password` takes the place of the variable `PGPASSWORD`.
+    /// settings that `url` lacks. `password` takes the place of the variable `PGPASSWORD`. Unlike in libpq, the default
+    /// of `sslmode` is `verify-full` if a host is another machine.
     ///
     /// # Errors
     /// [`Error::Usage`], which names the setting and does not quote the URL.

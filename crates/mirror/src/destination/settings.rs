@@ -93,6 +93,8 @@ const LIMITED: [(&str, &[&str], &str); 12] = [
 pub(super) struct Settings {
     values: BTreeMap<&'static str, Value>,
     home: Option<PathBuf>,
+    /// A source has `sslmode` under that name. The older names only ask for TLS, and do not waive its checks.
+    pub names_sslmode: bool,
 }
 
 struct Value {
@@ -104,7 +106,8 @@ struct Value {
 impl Settings {
     pub fn collect(to: &str, environment: Environment<'_>) -> Result<Self, Error> {
         let variable = |name: &str| environment(name).filter(|value| !value.is_empty());
-        let mut settings = Self { values: BTreeMap::new(), home: variable("HOME").map(PathBuf::from) };
+        let home = variable("HOME").map(PathBuf::from);
+        let mut settings = Self { values: BTreeMap::new(), home, names_sslmode: false };
         settings.add_missing(syntax::parse(to)?, "--to")?;
         let from_environment = || Some(variable("PGSERVICE")?.to_string_lossy().into_owned());
         if let Some(service) = settings.text("service").or_else(from_environment) {
@@ -169,6 +172,7 @@ impl Settings {
         let mut values: BTreeMap<&'static str, Value> = BTreeMap::new();
         let mut follows_password = false;
         for (name, bytes) in parameters {
+            self.names_sslmode |= name == "sslmode";
             let mode = values.get("sslmode").map(|mode| mode.bytes.as_slice());
             // These are older names. They never weaken `sslmode`.
             let (name, bytes) = match (name.as_str(), bytes.as_slice()) {

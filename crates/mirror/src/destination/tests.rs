@@ -61,6 +61,27 @@ fn the_environment_supplies_what_the_url_lacks() {
 }
 
 #[test]
+fn another_machine_is_verified_unless_a_mode_is_chosen() {
+    for (to, variables, mode) in [
+        ("host=db", &[][..], Mode::VerifyFull),
+        ("host=192.0.2.1", &[], Mode::VerifyFull),
+        ("host=localhost.example", &[], Mode::VerifyFull),
+        ("host=localhost hostaddr=192.0.2.1", &[], Mode::VerifyFull),
+        ("host=localhost,db", &[], Mode::VerifyFull),
+        ("host=db ssl=true", &[], Mode::VerifyFull),
+        ("", &[("PGHOST", "db"), ("PGSSLMODE", ""), ("PGREQUIRESSL", "1")], Mode::VerifyFull),
+        ("host=db sslmode=prefer", &[], Mode::Prefer),
+        ("host=db", &[("PGSSLMODE", "disable")], Mode::Disable),
+        ("host=LocalHost,127.0.0.2,::1,::ffff:127.0.0.1,/sockets", &[], Mode::Prefer),
+        ("host=db hostaddr=127.0.0.1", &[], Mode::Prefer),
+    ] {
+        assert_eq!(parse(&format!("user=ada {to}"), variables).expect(to).tls.mode, mode, "{to}");
+    }
+    let unnamed = parse("user=ada hostaddr=192.0.2.1", &[]).expect_err("no name to verify").to_string();
+    assert!(unnamed.contains("name in host") && unnamed.contains("sslmode=require"), "{unnamed}");
+}
+
+#[test]
 fn older_names_of_sslmode_demand_tls_and_weaken_nothing() {
     for (query, variables, mode) in [
         ("ssl=true", &[][..], Mode::Require),
@@ -95,7 +116,7 @@ fn a_setting_that_cannot_be_honoured_is_refused_by_its_name() {
         "target_session_attrs=standby",
         "user=a%00b",
     ] {
-        let refused = parse(&format!("postgresql://ada:pw@db/shop?{parameter}"), &[]).expect_err(parameter);
+        let refused = parse(&format!("postgresql://ada:pw@localhost/shop?{parameter}"), &[]).expect_err(parameter);
         assert!(refused.to_string().contains(parameter.split('=').next().unwrap()), "{parameter}: {refused}");
     }
     let refused = parse("postgresql://ada@db", &[("PGGSSENCMODE", "require")]).expect_err("no GSSAPI");

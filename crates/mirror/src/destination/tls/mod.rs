@@ -3,6 +3,7 @@
 //! The files are read for each connection, so that certificates can be renewed while the mirror runs.
 //!
 //! Differences from libpq:
+//! - Without `sslmode`, the mode is `verify-full` unless all hosts are sockets or on loopback.
 //! - A missing or unusable file in `sslrootcert`, `sslcrl` or `sslcrldir` is an error. So is a revocation list without
 //!   a certificate authority.
 //! - If `verify-ca` or `verify-full` finds no file with an authority, it behaves as with `sslrootcert=system`.
@@ -41,6 +42,9 @@ use x509_parser::{
 /// The message `SSLRequest` of PostgreSQL's protocol.
 const REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
 const PROTOCOL: &[u8] = b"postgresql";
+/// Follows an error that the default for other machines has caused.
+const DEFAULT_HINT: &str = "the default for another machine is sslmode=verify-full. Name the server's authority in \
+    --to with sslrootcert=FILE, or choose sslmode=require (no check of the server) or sslmode=disable (no encryption)";
 
 /// The values of `sslmode`, from the weakest to the strongest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,6 +59,8 @@ pub(super) enum Mode {
 
 pub(super) struct Tls {
     pub mode: Mode,
+    /// Nobody has chosen a mode, and a host is another machine.
+    verifies_by_default: bool,
     /// The file that `sslcert` names, if it does not exist. libpq then connects without a certificate.
     pub missing_certificate: Option<PathBuf>,
     /// `None` if the server's certificate is not checked.
@@ -69,10 +75,12 @@ pub(super) struct Tls {
 
 impl Tls {
     pub fn new(settings: &Settings, hosts: &[Host]) -> Result<Self, Error> {
-        let mode = mode(settings)?;
+        let verifies_by_default = !settings.names_sslmode && !hosts.iter().all(Host::is_local);
+        let mode = if verifies_by_default { Mode::VerifyFull } else { mode(settings)? };
         let certificate_mode = settings.choice("sslcertmode", &["disable", "allow", "require"])?;
         let mut tls = Self {
             mode,
+            verifies_by_default,
             missing_certificate: None,
             trust: None,
             identity: None,
@@ -87,13 +95,16 @@ impl Tls {
         if mode == Mode::Disable || hosts.iter().all(Host::is_socket) {
             return Ok(tls);
         }
-        tls.trust = Trust::new(settings, mode >= Mode::VerifyCa)?;
+        let explain =
+            |error| if verifies_by_default { Error::Usage(format!("{error}; {DEFAULT_HINT}")) } else { error };
+        tls.trust = Trust::new(settings, mode >= Mode::VerifyCa).map_err(explain)?;
         // The authorities of the system sign for everybody, so only the name proves anything.
         if tls.trust.as_ref().is_some_and(Trust::is_system) {
             tls.mode = Mode::VerifyFull;
         }
         if tls.mode == Mode::VerifyFull && hosts.iter().any(|host| host.name.is_empty()) {
-            return Err(settings.refuse("hostaddr", "sslmode=verify-full also needs the server's name in host"));
+            let reason = "sslmode=verify-full also needs the server's name in host";
+            return Err(explain(settings.refuse("hostaddr", reason)));
         }
         if certificate_mode != Some("disable") {
             tls.identity = Identity::new(settings)?;
@@ -112,7 +123,10 @@ impl Tls {
         match socket.read_u8().await.map_err(|error| host.down(&error))? {
             b'S' => Ok(true),
             b'N' if self.mode < Mode::Require => Ok(false),
-            b'N' => Err(Setback::refused(format!("PostgreSQL at {host} does not offer TLS, which sslmode demands"))),
+            b'N' => {
+                let text = format!("PostgreSQL at {host} does not offer TLS, which sslmode demands");
+                Err(self.explain(Setback::refused(text)))
+            }
             b'E' => Err(Setback::Down(format!("PostgreSQL at {host} cannot accept a connection"))),
             _ => Err(Setback::refused(format!("the server at {host} is not PostgreSQL; check the port in --to"))),
         }
@@ -126,7 +140,8 @@ impl Tls {
         let name = ServerName::try_from(host.name.clone()).unwrap_or_else(|_| address());
         (config.alpn_protocols, config.enable_sni) = (vec![PROTOCOL.to_vec()], self.sends_name);
         let connected = TlsConnector::from(Arc::new(config)).connect(name, socket).await;
-        let stream = connected.map_err(|error| Setback::of_tls(&error).unwrap_or_else(|| host.down(&error)))?;
+        let stream =
+            connected.map_err(|error| self.explain(Setback::of_tls(&error).unwrap_or_else(|| host.down(&error))))?;
         let session = stream.get_ref().1;
         if self.is_direct && session.alpn_protocol() != Some(PROTOCOL) {
             return Err(Setback::refused(format!("the server at {host} does not support sslnegotiation=direct")));
@@ -145,6 +160,10 @@ impl Tls {
             return Err(Setback::refused(text.into()));
         }
         Ok(())
+    }
+
+    fn explain(&self, setback: Setback) -> Setback {
+        if self.verifies_by_default { setback.with_hint(DEFAULT_HINT) } else { setback }
     }
 
     fn config(&self, host: &Host) -> Result<(ClientConfig, Arc<Offer>), String> {
