@@ -1,6 +1,9 @@
 # Three nodes on Kubernetes, on three machines. Build the image (see Dockerfile), push it to your registry, and name it
 # below. The pods meet the Pod Security Standard "restricted".
 #
+#   quorate certs init
+#   quorate certs https quorate quorate.default.svc quorate.default.svc.cluster.local 127.0.0.1
+#   kubectl create secret generic quorate-https --from-file=certs/ca.crt,certs/https.crt,certs/https.key
 #   kubectl create secret generic quorate --from-literal=secret="$(openssl rand -hex 32)" --from-literal=ops="$(openssl rand -hex 32)"
 #   kubectl apply -f cluster-config/kubernetes.yaml
 #   kubectl exec quorate-0 -- quorate status
@@ -28,6 +31,8 @@ spec:
   # For clients: any ready node.
   selector: { app: quorate }
   ports:
+    - { name: https, port: 443, targetPort: https }
+    # Only older pods without HTTPS have a port of this name. They serve their clients until the rollout replaces them.
     - { name: http, port: 80, targetPort: http }
 ---
 apiVersion: networking.k8s.io/v1
@@ -38,9 +43,9 @@ spec:
   podSelector:
     matchLabels: { app: quorate }
   ingress:
-    # Everybody may use the HTTP port: access tokens (docs/operate/security.md) say who may do what. `from` limits it
+    # Everybody may use the API: access tokens (docs/operate/security.md) say who may do what. `from` limits it
     # further.
-    - ports: [{ port: http }]
+    - ports: [{ port: 8080 }]
     - from: [{ podSelector: { matchLabels: { app: quorate } } }]
       ports: [{ port: links, protocol: TCP }, { port: gossip, protocol: UDP }]
 ---
@@ -108,7 +113,9 @@ spec:
             - --secret-file=/etc/quorate/secret
             # The operator's token. `quorate tokens create` makes those of your programs (docs/operate/security.md).
             - --set=http.tokens=ops:admin:/etc/quorate/ops
-            # Certificates for links (docs/operate/security.md): `quorate certs node quorate-0` and so on, in a second Secret.
+            - --set=http.tls.certificate_file=/etc/quorate-https/https.crt
+            - --set=http.tls.key_file=/etc/quorate-https/https.key
+            # Certificates for links (docs/operate/security.md): `quorate certs node quorate-0` and so on, in a third Secret.
             # - --set=transport.tls.ca_file=/etc/quorate-certs/ca.crt
             # - --set=transport.tls.certificate_file=/etc/quorate-certs/$(POD_NAME).crt
             # - --set=transport.tls.key_file=/etc/quorate-certs/$(POD_NAME).key
@@ -118,9 +125,11 @@ spec:
             # For commands in the container.
             - name: QUORATE_TOKEN
               valueFrom: { secretKeyRef: { name: quorate, key: ops, optional: true } }
+            - { name: QUORATE_URL, value: "https://127.0.0.1:8080" }
+            - { name: QUORATE_CA_FILE, value: /etc/quorate-https/ca.crt }
             - { name: QUORATE__TELEMETRY__FORMAT, value: json }
           ports:
-            - { name: http, containerPort: 8080 }
+            - { name: https, containerPort: 8080 }
             - { name: links, containerPort: 7101, protocol: TCP }
             - { name: gossip, containerPort: 7101, protocol: UDP }
           securityContext:
@@ -133,15 +142,18 @@ spec:
             limits: { memory: 2Gi }
           # Startup waits for the peers; liveness never looks at them, so that an outage of one
           # node does not restart the others.
-          startupProbe: { httpGet: { path: /startupz, port: http }, periodSeconds: 2, failureThreshold: 150 }
-          readinessProbe: { httpGet: { path: "/readyz?serving=true", port: http }, periodSeconds: 2 }
-          livenessProbe: { httpGet: { path: /livez, port: http }, periodSeconds: 10, timeoutSeconds: 5 }
+          startupProbe: { httpGet: { path: /startupz, port: https, scheme: HTTPS }, periodSeconds: 2, failureThreshold: 150 }
+          readinessProbe: { httpGet: { path: "/readyz?serving=true", port: https, scheme: HTTPS }, periodSeconds: 2 }
+          livenessProbe: { httpGet: { path: /livez, port: https, scheme: HTTPS }, periodSeconds: 10, timeoutSeconds: 5 }
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: secret, mountPath: /etc/quorate, readOnly: true }
+            - { name: https, mountPath: /etc/quorate-https, readOnly: true }
       volumes:
         - name: secret
           secret: { secretName: quorate, defaultMode: 0440 }
+        - name: https
+          secret: { secretName: quorate-https, defaultMode: 0440 }
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:

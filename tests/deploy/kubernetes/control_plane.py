@@ -63,7 +63,7 @@ def started():
         start(
             "kube-controller-manager",
             "--kubeconfig=config",
-            "--controllers=statefulset,disruption",
+            "--controllers=statefulset,disruption,endpoint",
             "--leader-elect=false",
             "--secure-port=0",
         )

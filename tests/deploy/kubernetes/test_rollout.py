@@ -67,6 +67,16 @@ class Rollouts(unittest.TestCase):
         self.assertEqual((self.stopping(), self.images()), ([], [OLD] * 3))
         self.replace_in_order(self.rollout(), "quorate-2", "quorate-1", "quorate-0")
 
+    def test_each_port_of_the_service_reaches_only_pods_with_its_protocol(self):
+        self.form(RELEASED)
+        self.apply(MANIFEST, NEW)
+        self.finish_stopping("quorate-0")
+        self.set_ready("quorate-0", True)
+        expected = {"https": PODS[:1], "http": PODS[1:]}
+        wait_until(f"the Service reaches {expected}", lambda: self.endpoints() == expected)
+        ports = self.get("pod/quorate-0")["spec"]["containers"][0]["ports"]
+        self.assertEqual([port["name"] for port in ports], ["https", "links", "gossip"])
+
     def test_the_documented_patch_prepares_a_server_side_apply(self):
         self.apply(RELEASED, OLD, "--server-side")
         (patch,) = re.findall(r"kubectl (patch .*)", (ROOT / "CHANGELOG.md").read_text())
@@ -88,6 +98,14 @@ class Rollouts(unittest.TestCase):
 
     def images(self):
         return [pod["spec"]["containers"][0]["image"] for pod in self.pods()]
+
+    def endpoints(self):
+        """The ready pods behind each port of the clients' Service."""
+        return {
+            port["name"]: sorted(address["targetRef"]["name"] for address in subset.get("addresses", []))
+            for subset in self.get("endpoints/quorate").get("subsets", [])
+            for port in subset.get("ports", [])
+        }
 
     def stopping(self):
         return [pod["metadata"]["name"] for pod in self.pods() if "deletionTimestamp" in pod["metadata"]]
@@ -113,6 +131,7 @@ class Rollouts(unittest.TestCase):
 
     def set_ready(self, pod, is_ready):
         status = {"phase": "Running", "conditions": [{"type": "Ready", "status": str(is_ready)}]}
+        status["podIP"] = f"192.0.2.{PODS.index(pod) + 1}"
         self.kubectl("patch", "pod", pod, "--subresource=status", "--patch", json.dumps({"status": status}))
 
     def lose(self, pod):
