@@ -11,43 +11,47 @@ use axum::{
     body::Bytes,
     http::{Method, header},
 };
+use quorate_http::__private::peer_of;
 use std::mem::take;
 use tonic::{Request, Response, Status};
 
 #[tonic::async_trait]
 impl DocumentService for Gateway {
     async fn put_document(&self, request: Request<PutDocumentRequest>) -> Result<Response<Document>, Status> {
-        let (mut metadata, mut extensions, mut message) = request.into_parts();
+        let (mut metadata, extensions, mut message) = request.into_parts();
         let (id, path) = place(&mut message.collection, &mut message.id)?;
         set_condition(&mut metadata, message.if_version.take());
         let document = take(&mut message.document).into_bytes();
         // The remainder is the time to live.
         let uri = format!("{path}?{}", query(&message)?);
-        Ok(shown(id, self.send(extensions.remove(), Method::PUT, &uri, metadata, document).await?))
+        Ok(shown(id, self.send(peer_of(&extensions), Method::PUT, &uri, metadata, document).await?))
     }
 
     async fn get_document(&self, request: Request<GetDocumentRequest>) -> Result<Response<Document>, Status> {
-        let (metadata, mut extensions, mut message) = request.into_parts();
+        let (metadata, extensions, mut message) = request.into_parts();
         let (id, path) = place(&mut message.collection, &mut message.id)?;
         let uri = format!("{path}?{}", query(&message)?);
-        Ok(shown(id, self.send(extensions.remove(), Method::GET, &uri, metadata, Vec::new()).await?))
+        Ok(shown(id, self.send(peer_of(&extensions), Method::GET, &uri, metadata, Vec::new()).await?))
     }
 
     async fn patch_document(&self, request: Request<PatchDocumentRequest>) -> Result<Response<Document>, Status> {
-        let (mut metadata, mut extensions, mut message) = request.into_parts();
+        let (mut metadata, extensions, mut message) = request.into_parts();
         let (id, path) = place(&mut message.collection, &mut message.id)?;
         set_condition(&mut metadata, message.if_version);
-        Ok(shown(id, self.send(extensions.remove(), Method::PATCH, &path, metadata, message.patch.into_bytes()).await?))
+        Ok(shown(
+            id,
+            self.send(peer_of(&extensions), Method::PATCH, &path, metadata, message.patch.into_bytes()).await?,
+        ))
     }
 
     async fn delete_document(
         &self,
         request: Request<DeleteDocumentRequest>,
     ) -> Result<Response<DeleteDocumentResponse>, Status> {
-        let (mut metadata, mut extensions, mut message) = request.into_parts();
+        let (mut metadata, extensions, mut message) = request.into_parts();
         let (_, path) = place(&mut message.collection, &mut message.id)?;
         set_condition(&mut metadata, message.if_version);
-        let deleted = self.send(extensions.remove(), Method::DELETE, &path, metadata, Vec::new()).await?;
+        let deleted = self.send(peer_of(&extensions), Method::DELETE, &path, metadata, Vec::new()).await?;
         Ok(deleted.map(|_| DeleteDocumentResponse {}))
     }
 

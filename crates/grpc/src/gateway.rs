@@ -7,6 +7,7 @@ use axum::{
     http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header},
 };
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_http::__private::peer_of;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 use std::{net::SocketAddr, time::Duration};
@@ -42,9 +43,9 @@ impl Gateway {
         path: &str,
         request: Request<Q>,
     ) -> Result<Response<R>, Status> {
-        let (metadata, mut extensions, message) = request.into_parts();
+        let (metadata, extensions, message) = request.into_parts();
         let uri = format!("{path}?{}", query(&message)?);
-        parse(self.send(extensions.remove(), Method::GET, &uri, metadata, Vec::new()).await?)
+        parse(self.send(peer_of(&extensions), Method::GET, &uri, metadata, Vec::new()).await?)
     }
 
     /// Sends a POST request with the message as its body.
@@ -63,13 +64,13 @@ impl Gateway {
         path: &str,
         request: Request<Q>,
     ) -> Result<Response<R>, Status> {
-        let (metadata, mut extensions, message) = request.into_parts();
+        let (metadata, extensions, message) = request.into_parts();
         let mut body = Vec::new();
         serde_path_to_error::serialize(&message, &mut serde_json::Serializer::new(&mut body))
             .map_err(|error| invalid(&format!("{}: {}", error.path(), error.inner())))?;
         // Only the body is counted while the route works.
         drop(message);
-        parse(self.send(extensions.remove(), method, path, metadata, body).await?)
+        parse(self.send(peer_of(&extensions), method, path, metadata, body).await?)
     }
 
     /// Sends a request with the metadata of the call as its headers. Returns the headers of the response as metadata.
@@ -77,7 +78,7 @@ impl Gateway {
     /// A node without tokens checks the address of the `client`, and the audit log names it.
     pub async fn send(
         &self,
-        client: Option<ConnectInfo<SocketAddr>>,
+        client: Option<SocketAddr>,
         method: Method,
         uri: &str,
         metadata: MetadataMap,
@@ -85,7 +86,7 @@ impl Gateway {
     ) -> Result<Response<Bytes>, Status> {
         let mut request = axum::http::Request::new(Body::from(body));
         if let Some(client) = client {
-            request.extensions_mut().insert(client);
+            request.extensions_mut().insert(ConnectInfo(client));
         }
         *request.uri_mut() =
             Uri::try_from(uri).map_err(|error| invalid(&format!("the request is too long: {error}")))?;

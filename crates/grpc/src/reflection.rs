@@ -10,7 +10,7 @@ use axum::{
     response::Response,
 };
 use futures::StreamExt;
-use quorate_http::Draining;
+use quorate_http::{__private::peer_of, Draining};
 use std::time::Duration;
 use tonic::metadata::MetadataMap;
 use tonic_reflection::{pb, server::Builder};
@@ -45,7 +45,7 @@ pub fn routes(gateway: Gateway, read_timeout: Duration) -> Router {
 /// Checks the token, and gives the stream of requests an end. Tools keep it open, which would delay the stop of a node.
 async fn admit(State((gateway, read_timeout)): State<(Gateway, Duration)>, request: Request, next: Next) -> Response {
     let metadata = MetadataMap::from_headers(request.headers().clone());
-    let client = request.extensions().get().copied();
+    let client = peer_of(request.extensions());
     // Not HEAD: the body of a refusal has its reason.
     if let Err(refused) = gateway.send(client, Method::GET, "/openapi.json", metadata, Vec::new()).await {
         return refused.into_http();

@@ -49,7 +49,10 @@ pub use utoipa;
 #[doc(hidden)]
 pub mod __private {
     pub use crate::{
-        api::rights::{Area, Rights, check_scope},
+        api::{
+            peer::peer_of,
+            rights::{Area, Rights, check_scope},
+        },
         auth::scoped::{Scope, ScopedRoute, Target},
         middleware::{memory::hold_until_sent, request::counted},
         options::tokens::{check_name as check_token_name, hash as token_hash},

@@ -4,7 +4,7 @@ use super::{Shop, routes_table::routes};
 use axum::{
     Extension, Router,
     body::{Body, to_bytes},
-    extract::ConnectInfo,
+    extract::{ConnectInfo, connect_info::MockConnectInfo},
     http::Request,
     routing::get,
 };
@@ -96,6 +96,23 @@ async fn an_apps_own_server_gives_no_data_to_other_machines_or_names() {
         assert_eq!((status, code(&problem).as_str()), (403, "unknown-host"), "{host}");
     }
     assert_eq!(ask(&app, "GET", "http://localhost:3000/v1/orders").await.0, 200);
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn grpc_sees_the_same_client_as_http() {
+    let shop = Shop::start(1).await;
+    let node = shop.cluster.node_router(&quorate::http::Options::default());
+    for (address, expected) in [([127, 0, 0, 1], 404), ([192, 0, 2, 7], 403)] {
+        let app = node.clone().layer(MockConnectInfo(SocketAddr::from((address, 1024))));
+        let (status, problem) = ask(&app, "GET", "/v1/orders/x").await;
+        assert_eq!(status, expected);
+        // A message whose first field, the id, is "x".
+        let message = Body::from(&b"\0\0\0\0\x03\x0a\x01x"[..]);
+        let call = Request::post("/quorate.v1.OrderService/GetOrder").header("content-type", "application/grpc");
+        let response = app.oneshot(call.body(message).expect("a request")).await.expect("infallible");
+        assert_eq!(response.headers()["x-error-code"], code(&problem).as_str());
+    }
     shop.stop().await;
 }
 

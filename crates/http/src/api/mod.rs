@@ -11,6 +11,7 @@ pub mod identity;
 pub mod lists;
 pub(crate) mod memory;
 pub(crate) mod notes;
+pub(crate) mod peer;
 pub mod problem;
 pub mod reply;
 pub mod resource;

@@ -19,9 +19,9 @@ pub use kind::is_logged;
 pub(crate) use kind::{Kind, needs_line_without_token};
 pub(crate) use limit::RefusalLimit;
 
-use crate::api::{headers::IDEMPOTENT_REPLAYED, notes::Notes, problem::Problem};
+use crate::api::{headers::IDEMPOTENT_REPLAYED, notes::Notes, peer::peer_of, problem::Problem};
 use axum::{
-    extract::{ConnectInfo, Request},
+    extract::Request,
     http::{HeaderValue, Method, StatusCode, Uri},
     response::Response,
 };
@@ -79,7 +79,7 @@ impl Line {
         Self {
             kind,
             token,
-            client: request.extensions().get::<ConnectInfo<SocketAddr>>().map(|peer| peer.0),
+            client: peer_of(request.extensions()),
             forwarded_for: request.headers().get_all("x-forwarded-for").iter().cloned().collect(),
             method: request.method().clone(),
             uri: request.uri().clone(),

@@ -11,16 +11,19 @@ use super::{
     local,
 };
 use crate::{
-    api::problem::{Code, Problem},
+    api::{
+        peer::peer_of,
+        problem::{Code, Problem},
+    },
     options::Options,
 };
 use axum::{
-    extract::{ConnectInfo, Request, connect_info::MockConnectInfo},
+    extract::Request,
     http::{header, uri::Authority},
 };
 use quorate_runtime::config::{Node, split_address};
 use quorate_telemetry::names;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
 /// The host names to which a node without tokens answers, besides `localhost` and IP addresses.
 pub(crate) struct Closed {
@@ -56,7 +59,7 @@ impl Closed {
     }
 
     fn objection(&self, request: &Request) -> Option<Problem> {
-        let peer = peer_of(request);
+        let peer = peer_of(request.extensions()).map(|peer| peer.ip());
         if peer.is_none() && self.needs_peer {
             return Some(Problem::new(Code::LocalOnly, local::UNKNOWN_PEER));
         }
@@ -93,13 +96,6 @@ impl Closed {
     }
 }
 
-/// The client's address, as axum's extractor `ConnectInfo` finds it.
-fn peer_of(request: &Request) -> Option<IpAddr> {
-    let extensions = request.extensions();
-    let real = extensions.get::<ConnectInfo<SocketAddr>>().map(|peer| peer.0.ip());
-    real.or_else(|| extensions.get::<MockConnectInfo<SocketAddr>>().map(|peer| peer.0.ip()))
-}
-
 /// A host without the brackets of an IPv6 address, and without the last dot of a full name.
 fn bare(host: &str) -> &str {
     host.trim_start_matches('[').trim_end_matches([']', '.'])
@@ -109,7 +105,8 @@ fn bare(host: &str) -> &str {
 mod tests {
     use super::*;
     use crate::options::{Role, tokens::TokenOptions};
-    use axum::body::Body;
+    use axum::{body::Body, extract::ConnectInfo};
+    use std::net::SocketAddr;
 
     const LOCAL: Option<&str> = Some("127.0.0.1:1024");
 

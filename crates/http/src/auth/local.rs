@@ -3,15 +3,18 @@
 //! Refusing all administration without tokens would make a new user need a token for the first `quorate status`. A
 //! separate port for it would be one more address to publish and to protect.
 
-use crate::api::problem::{Code, Problem};
+use crate::api::{
+    peer::peer_of,
+    problem::{Code, Problem},
+};
 use axum::{
-    extract::{ConnectInfo, Request, rejection::ExtensionRejection},
+    extract::Request,
     http::{HeaderMap, header::FORWARDED},
     middleware::Next,
     response::{IntoResponse, Response},
 };
 use quorate_telemetry::names;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
 /// A header that proxies add to the requests that they forward.
 const X_FORWARDED_FOR: &str = "x-forwarded-for";
@@ -20,12 +23,8 @@ pub(super) const UNKNOWN_PEER: &str = "the app does not tell where requests come
      `into_make_service_with_connect_info::<SocketAddr>()`, or configure `http.tokens`";
 
 /// The layer around the administration routes of a node without tokens.
-pub async fn check(
-    peer: Result<ConnectInfo<SocketAddr>, ExtensionRejection>,
-    request: Request,
-    next: Next,
-) -> Response {
-    match refusal(peer.ok().map(|ConnectInfo(peer)| peer.ip()), request.headers()) {
+pub async fn check(request: Request, next: Next) -> Response {
+    match refusal(peer_of(request.extensions()).map(|peer| peer.ip()), request.headers()) {
         None => next.run(request).await,
         Some(detail) => {
             metrics::counter!(names::HTTP_REFUSED, "reason" => "not_local").increment(1);
