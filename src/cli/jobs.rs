@@ -5,6 +5,7 @@ use super::{
     args::{DeadLettersCommand, Letters, List},
     operator::{ask, client, get, list, text},
     output,
+    program::Program,
     table::Table,
 };
 use quorate_client::node as http;
@@ -15,9 +16,10 @@ const LETTERS: &str = "/admin/v1/dead-letters";
 const ERROR_SHOWN_MAX: usize = 60;
 
 /// `quorate jobs`
-pub(super) async fn jobs(args: &List) -> Result<(), Failure> {
+pub(super) async fn jobs(args: &List, program: &Program) -> Result<(), Failure> {
     show_page(args, "/admin/v1/jobs", "", render_tasks).await?;
-    if cfg!(feature = "work") && !args.operator.json {
+    let has_queues = program.commands.iter().any(|added| (added.has)("queues"));
+    if has_queues && !args.operator.json {
         output::note("these are the jobs of entities; `quorate queues` shows the tasks of queues");
     }
     Ok(())

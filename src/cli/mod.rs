@@ -119,7 +119,7 @@ fn run_general(program: Program, command: Command) -> Result<(), Failure> {
         Command::Shards(args) => block_on(&single_threaded()?, operator::shards(&args)),
         Command::Entity(args) => block_on(&single_threaded()?, entity::run(&args)),
         Command::Actors(args) => block_on(&single_threaded()?, actors::run(&args)),
-        Command::Jobs(args) => block_on(&single_threaded()?, jobs::jobs(&args)),
+        Command::Jobs(args) => block_on(&single_threaded()?, jobs::jobs(&args, &program)),
         Command::DeadLetters(args) => block_on(&single_threaded()?, jobs::dead_letters(&args.command)),
         Command::Replicas(args) => block_on(&single_threaded()?, replicas::show(&args)),
         Command::Refill(args) => block_on(&single_threaded()?, replicas::refill(&args)),

@@ -81,6 +81,8 @@ async fn node_from_init_takes_backups_shows_its_version_and_survives_sighup() {
         }
     };
     tokio::time::timeout(PATIENCE, has_backup).await.expect("the node takes its first backup");
+    let jobs = stdout(shell("\"$0\" jobs 2>&1"));
+    assert!(!jobs.contains("queues"), "the app has no such command: {jobs}");
 
     let pid = node.id().expect("it runs");
     let members = stdout(shell(&format!("kill -HUP {pid} && \"$0\" members --json")));

@@ -95,7 +95,7 @@ fn delete_folder(dir: &mut Directory, node: &Node) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Writes a file that lists the nodes. If somebody has edited it, and it is stale, the new text goes beside it.
+/// Writes a file that lists the nodes. If it differs from the template, and is stale, the new text goes beside it.
 fn write_node_list(
     dir: &mut Directory,
     change: &Change,
@@ -110,7 +110,9 @@ fn write_node_list(
     if !dir.has(name) || is_for(&change.before) || is_for(&change.plan) {
         dir.replace(name, &text, PUBLIC)?;
     } else if let Some(defect) = defect_of_list(name, &found, &change.plan) {
-        dir.warnings.push(format!("{name} has other changes, so it stays, but it {defect}; correct it from {beside}"));
+        dir.warnings.push(format!(
+            "{name} differs from this release's text, so it stays, but it {defect}; correct it from {beside}"
+        ));
         return dir.replace(&beside, &text, PUBLIC);
     }
     dir.delete(&beside)

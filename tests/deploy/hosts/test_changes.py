@@ -222,7 +222,7 @@ def test_balancer_that_can_hide_an_unknown_outcome_is_named(lab):
     lab.init("--node=n1=a.test")
     balancer = lab.files / "haproxy/haproxy.cfg"
     balancer.write_text(balancer.read_text().replace("backend keyed", "backend other"))
-    lab.init()
+    assert "haproxy.cfg differs from this release's text" in str(lab.init()["problems"])
     assert "backend keyed" in (lab.files / "haproxy/haproxy.cfg.new").read_text()
 
 

@@ -206,6 +206,7 @@ async fn the_command_line_lists_shows_retries_and_discards() {
     ask(&shop, "late", true).await;
     let (code, shown, error) = quorate(&url, &["jobs"]).await;
     assert_eq!(code, Some(0), "{error}");
+    assert!(error.contains("`quorate queues`"), "{error}");
     for word in ["task_", "fails", "asker/late", "scheduled", "0/10"] {
         assert!(shown.contains(word), "{word}: {shown}");
     }
