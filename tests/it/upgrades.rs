@@ -88,6 +88,7 @@ async fn takes_effect(feature: Feature, last: &Node) -> bool {
         Feature::GuardedWebhooks => new_endpoint_is_guarded(last).await,
         Feature::StoreMarks => trials::store_is_marked(last).await,
         Feature::Asks => crate::asks::ask_is_answered(&last.cluster).await,
+        Feature::ChildLists => trials::erasure_finds_the_task_of_an_actor(last).await,
     }
 }
 

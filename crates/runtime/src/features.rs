@@ -60,6 +60,7 @@ features! {
     GuardedWebhooks = 7, "the check of each address that a webhook dials";
     StoreMarks = 7, "the record of the backups that a store must have";
     Asks = 7, "an ask from one entity to another";
+    ChildLists = 7, "the lists of the children of workflows and actors";
 }
 
 /// Some members are not known to have a feature.

@@ -14,7 +14,7 @@ use quorate_erasure::{Kind, Mode, Outcome};
 use quorate_http::{
     problem::{Code, Problem},
     reply,
-    resource::Shown,
+    resource::{Shown, no_answer},
 };
 use quorate_runtime::{
     Cluster, EntityRef,
@@ -165,22 +165,42 @@ pub(crate) async fn redact<E: Personal>(cluster: &Cluster, id: &str, options: Re
 
 /// The reply under an idempotency key has the state of its time. If the entity is redacted since, the replay shows its
 /// present state instead.
-pub(crate) async fn redact_replay<E: Personal>(cluster: &Cluster, id: &str, response: Response) -> Response {
+pub(crate) async fn redact_replay<E: Personal>(
+    cluster: &Cluster,
+    id: &str,
+    response: Response,
+) -> Result<Response, Problem> {
     if !response.headers().contains_key("idempotent-replayed") {
-        return response;
+        return Ok(response);
     }
-    match Box::pin(redacted_view::<E>(cluster, id)).await {
+    Ok(match Box::pin(redacted_view::<E>(cluster, id)).await? {
         Some((view, version)) => reply::written(response.status(), &view, version, true),
         None => response,
-    }
+    })
 }
 
 /// The view of an entity and its version, if it is redacted. It replaces the stored answer to a repeated request.
-pub(crate) async fn redacted_view<E: Personal>(cluster: &Cluster, id: &str) -> Option<(<E as Shown>::View, u64)> {
-    // The write has succeeded, so the client must get an answer even if this read fails.
-    let found = cluster.entity::<E>(id).state(Consistency::Linearizable).await.ok()?;
-    E::redacted_at_ms(&found.state)?;
-    Some((<E as Shown>::view(id, &found.state, found.version)?, found.version))
+///
+/// # Errors
+/// The entity cannot be read now, or retention has deleted it. The stored answer may then have erased data.
+pub(crate) async fn redacted_view<E: Personal>(
+    cluster: &Cluster,
+    id: &str,
+) -> Result<Option<(<E as Shown>::View, u64)>, Problem> {
+    // The error of a read says that nothing has happened, but the request has taken effect.
+    let found = cluster.entity::<E>(id).state(Consistency::Linearizable).await.map_err(|error| {
+        let detail = format!("the request has taken effect, but its result cannot be read now: {error}");
+        Problem::new(Code::OutcomeUnknown, detail).retry_after(1)
+    })?;
+    if found.version == 0 {
+        let detail = format!("the request has taken effect, but the {} `{id}` was deleted since", E::NAMED);
+        return Err(Problem { is_decision: true, replayed: true, ..Problem::new(Code::NotFound, detail) });
+    }
+    if E::redacted_at_ms(&found.state).is_none() {
+        return Ok(None);
+    }
+    let view = <E as Shown>::view(id, &found.state, found.version).ok_or_else(|| no_answer::<E>(id))?;
+    Ok(Some((view, found.version)))
 }
 
 async fn orders_of(cluster: &Cluster, customer_id: &str, after: Option<Place>) -> Result<Page<Place>, Problem> {

@@ -1,23 +1,30 @@
 //! The entity types of this app that erasures reach. A request names each such entity, except the children of a
-//! workflow.
+//! run.
 
 use crate::{
+    api::erased,
     documents::{self, Document},
     runs::{Run, id::RunType, messages, state::State},
-    tasks::{self, Task, id},
+    tasks::{self, Task, id, rows::PARENT},
 };
 use futures::future::BoxFuture;
-use quorate_entity::{Entity, EntityKey};
+use quorate_entity::{Entity, EntityKey, Place};
 use quorate_erasure::{Field, Kind, Mode, Outcome};
 use quorate_http::problem::Problem;
-use quorate_runtime::{Cluster, cluster::Consistency};
+use quorate_runtime::{
+    __private::Feature,
+    Cluster,
+    cluster::{Consistency, Listing, Unavailable},
+};
 use serde::Deserialize;
 use serde_json::Value;
 use std::{sync::Arc, time::Duration};
 use utoipa::{PartialSchema, ToSchema};
 
-/// Longest wait of one attempt for the tells of an erased workflow.
+/// Longest wait of one attempt for the tells of an erased run.
 const TELLS_WAIT: Duration = Duration::from_secs(5);
+/// Number of children that are listed at a time.
+const CHILDREN_PAGE: usize = 100;
 
 /// This app's entity types that erasures reach.
 pub fn kinds() -> Vec<Arc<dyn Kind>> {
@@ -35,31 +42,32 @@ pub fn kinds() -> Vec<Arc<dyn Kind>> {
     };
     let workflows = Field {
         name: "workflows",
-        description: "Workflows to delete in any status, with their journals and the tasks and workflows in these.",
+        description: "Workflows to delete in any status, with their journals and the tasks and workflows that they have started.",
         schema: RunName::schema,
         id_of: |item| run_id(RunType::Workflow, item),
     };
     let actors = Field {
         name: "actors",
-        description: "Actors to delete with their states, messages, replies and timers.",
+        description: "Actors to delete with all their data, and with the tasks and workflows that they have started.",
         schema: RunName::schema,
         id_of: |item| run_id(RunType::Actor, item),
     };
     vec![
-        Arc::new(Named::<Document> { fields: vec![documents], delete: || documents::Command::Delete }),
-        Arc::new(Named::<Task> { fields: vec![tasks], delete: || tasks::Command::Erase }),
+        Arc::new(Documents { fields: vec![documents] }),
+        Arc::new(Tasks { fields: vec![tasks] }),
         Arc::new(Runs { fields: vec![workflows, actors] }),
     ]
 }
 
-/// An entity type that one command deletes.
-struct Named<E: Entity> {
+struct Documents {
     fields: Vec<Field>,
-    /// The entity may reject the command only if it does not exist.
-    delete: fn() -> E::Command,
 }
 
-/// Workflows with their children, and actors.
+struct Tasks {
+    fields: Vec<Field>,
+}
+
+/// Workflows and actors, with their children.
 struct Runs {
     fields: Vec<Field>,
 }
@@ -82,9 +90,9 @@ struct RunName {
     key: String,
 }
 
-impl<E: Entity> Kind for Named<E> {
+impl Kind for Documents {
     fn entity_type(&self) -> &'static str {
-        E::TYPE
+        Document::TYPE
     }
 
     fn erase<'a>(
@@ -93,7 +101,26 @@ impl<E: Entity> Kind for Named<E> {
         id: &'a str,
         mode: Mode<'a>,
     ) -> BoxFuture<'a, Result<Outcome, Problem>> {
-        Box::pin(delete::<E>(cluster, id, (self.delete)(), mode))
+        Box::pin(delete::<Document>(cluster, id, documents::Command::Delete, mode))
+    }
+
+    fn fields(&self) -> Vec<Field> {
+        self.fields.clone()
+    }
+}
+
+impl Kind for Tasks {
+    fn entity_type(&self) -> &'static str {
+        Task::TYPE
+    }
+
+    fn erase<'a>(
+        &'a self,
+        cluster: &'a Cluster,
+        id: &'a str,
+        mode: Mode<'a>,
+    ) -> BoxFuture<'a, Result<Outcome, Problem>> {
+        Box::pin(delete_task(cluster, id, mode))
     }
 
     fn fields(&self) -> Vec<Field> {
@@ -120,6 +147,7 @@ impl Kind for Runs {
     }
 }
 
+/// The entity may reject the command only if it does not exist.
 async fn delete<E: Entity>(
     cluster: &Cluster,
     id: &str,
@@ -139,35 +167,83 @@ async fn delete<E: Entity>(
     }
 }
 
-/// A workflow goes before its children, so that it neither reacts to their ends nor starts more. Its reply names them,
-/// and a repeated job gets that reply again.
+async fn delete_task(cluster: &Cluster, id: &str, mode: Mode<'_>) -> Result<Outcome, Problem> {
+    let outcome = delete::<Task>(cluster, id, tasks::Command::Erase, mode).await?;
+    // The replies about a task that is already gone have its data, too.
+    if matches!(mode, Mode::Apply { .. }) {
+        erased::mark_task(cluster, id).await?;
+    }
+    Ok(outcome)
+}
+
+/// A run goes before its children, so that it neither reacts to their ends nor starts more. The children of earlier runs
+/// with its id go, too, even if no run has that id now.
 async fn delete_run(cluster: &Cluster, id: &str, mode: Mode<'_>) -> Result<Outcome, Problem> {
     // A program may have its own type with the name of `Run`.
     if !cluster.has_entity::<Run>() {
         return Ok(Outcome::Absent);
     }
-    let run = cluster.entity::<Run>(id);
-    let Some(once) = mode.once() else {
-        let state = run.state(Consistency::Linearizable).await?.state;
-        if !state.exists() {
-            return Ok(Outcome::Absent);
-        }
-        let started = children_in_journal(&state);
-        return Ok(Outcome::Erased { children: own_children(cluster, id, &started).await? });
-    };
-    let started = match run.ask_with(messages::Command::Erase, once).await.map(|answer| answer.reply) {
-        Ok(messages::Reply::Erased(started)) => started,
-        Ok(_) => Vec::new(),
-        Err(error) if error.rejection().is_some() => return Ok(Outcome::Absent),
-        Err(error) => return Err(error.into()),
-    };
+    let in_journal = delete_run_alone(cluster, id, mode).await?;
     // The erasure of a child must not overtake the tell that creates it.
     for receivers in [Task::TYPE, Run::TYPE] {
-        if !started.is_empty() && !run.until_told(0, receivers, TELLS_WAIT).await {
+        if matches!(mode, Mode::Apply { .. }) && !cluster.entity::<Run>(id).until_told(0, receivers, TELLS_WAIT).await {
             return Ok(Outcome::Waiting("its commands to its children are not delivered yet".to_owned()));
         }
     }
-    Ok(Outcome::Erased { children: own_children(cluster, id, &started).await? })
+    // The journal also names children that have expired. Their dead letters and their own children may be left.
+    let mut children = own_children(cluster, id, in_journal.as_deref().unwrap_or_default()).await?;
+    if cluster.supports(Feature::ChildLists) {
+        children.extend(listed_children::<Task>(cluster, id, mode).await?);
+        children.extend(listed_children::<Run>(cluster, id, mode).await?);
+    }
+    if in_journal.is_none() && children.is_empty() {
+        return Ok(Outcome::Absent);
+    }
+    Ok(Outcome::Erased { children })
+}
+
+/// Returns the children in the run's journal; `None` if there is no such run. A repeated job gets the same reply.
+async fn delete_run_alone(cluster: &Cluster, id: &str, mode: Mode<'_>) -> Result<Option<Vec<Arc<str>>>, Problem> {
+    let run = cluster.entity::<Run>(id);
+    let Some(once) = mode.once() else {
+        let state = run.state(Consistency::Linearizable).await?.state;
+        return Ok(state.exists().then(|| children_in_journal(&state)));
+    };
+    match run.ask_with(messages::Command::Erase, once).await.map(|answer| answer.reply) {
+        Ok(messages::Reply::Erased(started)) => Ok(Some(started)),
+        Ok(_) => Ok(Some(Vec::new())),
+        Err(error) if error.rejection().is_some() => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// The entities of one type that name this parent.
+///
+/// An erased child leaves the list, but a repeated job must still find its children and its dead letter. So each page is
+/// kept under an idempotency key, and the first attempt's page counts.
+async fn listed_children<E: Entity>(
+    cluster: &Cluster,
+    parent: &str,
+    mode: Mode<'_>,
+) -> Result<Vec<EntityKey>, Problem> {
+    let mut children: Vec<Arc<str>> = Vec::new();
+    loop {
+        let after = children.last().map(|id| Place { order: 0, id: id.to_string() });
+        let page = cluster.list::<E>(&Listing::of(PARENT, parent).after(after).limit(CHILDREN_PAGE)).await?;
+        let mut ids: Vec<Arc<str>> = page.data.into_iter().map(|child| child.place.id.into()).collect();
+        if let Some(mut once) = mode.once() {
+            if let Some(idempotency) = &mut once.idempotency {
+                idempotency.key = format!("{}/{}/{}", idempotency.key, E::TYPE, children.len());
+            }
+            let kept = cluster.entity::<Run>(parent).ask_with(messages::Command::KeepChildren(ids), once).await?;
+            let messages::Reply::Erased(kept) = kept.reply else { return Err(Unavailable::unexpected_reply().into()) };
+            ids = kept;
+        }
+        if ids.is_empty() {
+            return Ok(children.iter().flat_map(|id| EntityKey::new(E::TYPE, &**id)).collect());
+        }
+        children.extend(ids);
+    }
 }
 
 fn children_in_journal(state: &State) -> Vec<Arc<str>> {

@@ -177,3 +177,17 @@ async fn deletion_before_redaction_is_refused_at_the_start() {
     let error = builder.app(quorate::shop::Shop::new()).start().await.err().expect("refused").to_string();
     assert!(error.contains("shop.retention.redact_after") && error.contains("shop.retention.delete_after"), "{error}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn repeated_request_shows_no_order_that_was_deleted() {
+    let hour = Duration::from_secs(3600);
+    let shop = start(Retention { delete_after: Some(hour), unshipped: true, ..Retention::default() }).await;
+    shop.stock("mug", 10).await;
+    post(&shop, "/v1/orders", "k", &marked_order()).await;
+    shop.cluster.advance(2 * hour).await;
+    until_empty(&shop, "/v1/orders").await;
+    let again = shop.send("POST", "/v1/orders").key("k").json(&marked_order()).await_answer().await.is(404);
+    assert_eq!(again.header("idempotent-replayed"), "true");
+    assert_eq!(read(&shop, STOCK).await["committed"], 2);
+    shop.stop().await;
+}

@@ -123,3 +123,19 @@ pub async fn key_ignores_hooks(node: &Node) -> bool {
     let first = enqueue("old").await;
     first.is_some() && first == enqueue("new").await
 }
+
+pub async fn erasure_finds_the_task_of_an_actor(node: &Node) -> bool {
+    static KINDS: AtomicU64 = AtomicU64::new(0);
+    let kind = format!("parent-{}", KINDS.fetch_add(1, Ordering::Relaxed));
+    ask_shop(node, "POST", &format!("/v1/actors/{kind}/ada/calls/greet"), json!({})).await;
+    let leased = ask_shop(node, "POST", "/v1/runs/lease", json!({"kind": kind, "wait": "20s"})).await;
+    let ops = json!([{"op": "turn", "through": 1}, {"op": "child", "task": {"queue": kind, "payload": 1}}]);
+    let run = &leased["runs"][0];
+    let commit = json!({"id": run["id"], "lease_token": run["lease_token"], "number": 1, "ops": ops, "then": "park"});
+    let committed = ask_shop(node, "POST", "/v1/runs/commit", json!({"commits": [commit]})).await;
+    assert_eq!(committed["results"][0]["status"], "waiting", "{committed}");
+    let exists = || async { get(node, &format!("/v1/tasks?queue={kind}")).await["data"][0].is_object() };
+    wait_until("the task exists", PATIENCE, exists).await;
+    let dry_run = json!({"actors": [{"kind": kind, "key": "ada"}], "dry_run": true});
+    ask_shop(node, "POST", "/admin/v1/erasures", dry_run).await["data"][1]["type"] == "task"
+}

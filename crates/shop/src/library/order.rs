@@ -155,7 +155,7 @@ async fn write(cluster: &Cluster, id: &str, command: Command, options: AskOption
     let asked = cluster.entity::<Order>(id).ask_with(command, options).await;
     let answer = asked.map_err(|error| Problem::of_ask(error, |reason| rejected(id, &reason)))?;
     if answer.replayed
-        && let Some((redacted, _)) = erasure::redacted_view::<Order>(cluster, id).await
+        && let Some((redacted, _)) = erasure::redacted_view::<Order>(cluster, id).await?
     {
         return Ok(redacted);
     }

@@ -181,7 +181,7 @@ async fn write(id: &str, change: Change<Command>, status: StatusCode) -> Result<
     };
     let cluster = change.api.cluster.clone();
     let response = resource::write::<Payment>(id, change, shown, rejected).await?;
-    Ok(crate::erasure::redact_replay::<Payment>(&cluster, id, response).await)
+    crate::erasure::redact_replay::<Payment>(&cluster, id, response).await
 }
 
 fn rejected(id: &str, reason: &Rejection) -> Problem {

@@ -20,7 +20,7 @@ use axum::{
     http::{StatusCode, Uri},
     response::{IntoResponse, Response},
 };
-use futures::future::join_all;
+use futures::{StreamExt, TryStreamExt, future::join_all, stream};
 use quorate_entity::EntityKey;
 use quorate_http::{
     __private::{Area, Rights},
@@ -41,6 +41,9 @@ pub fn routes() -> Routes {
 
 /// Maximum size of the payloads that are sent to a queue at once. One message between nodes has room for twice as much.
 const SEND_BYTES_MAX: usize = 512 << 10;
+
+/// Number of tasks of a repeated batch that are looked up at the same time.
+const VIEWS_IN_PROGRESS: usize = 32;
 
 /// Room for a task in such a message, without its payload or its result.
 const TASK_BYTES: usize = 512;
@@ -125,10 +128,11 @@ async fn enqueue_all(
         let (numbers, tasks): (Vec<_>, Vec<_>) = part.into_iter().unzip();
         let request = Enqueue { queue: queue.clone(), tasks: tasks.clone(), idempotency: idempotency.clone() };
         let answers = counted(dispatcher::enqueue(&api.cluster, request, TIMEOUT).await)?;
-        for ((number, new), answer) in numbers.into_iter().zip(tasks).zip(answers) {
-            let (_, view) = with_view(api, &queue, new, idempotency.as_ref(), answer).await?;
-            done.push((number, view));
-        }
+        let each = tasks.into_iter().zip(answers);
+        let views: Vec<_> =
+            each.map(|(new, answer)| with_view(api, &queue, new, idempotency.as_ref(), answer)).collect();
+        let views: Vec<_> = stream::iter(views).buffered(VIEWS_IN_PROGRESS).try_collect().await?;
+        done.extend(numbers.into_iter().zip(views).map(|(number, (_, view))| (number, view)));
     }
     Ok(done)
 }

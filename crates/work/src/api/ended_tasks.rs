@@ -1,7 +1,7 @@
 //! The retry and the deletion of one task that has ended.
 
 use super::{
-    expiry,
+    erased, expiry,
     openapi::{ProblemResponse, WriteHeaders},
     tasks::rejected,
 };
@@ -65,6 +65,9 @@ pub async fn retry(
     let request = RetryFailed { id: id.clone(), idempotency, if_version };
     let asked = dispatcher::retry_failed(&api.cluster, queue, request, api.options.write_timeout).await?;
     let answer = asked.map_err(|error| Problem::of_ask(error, |reason| rejected(&id, &reason)))?;
+    if answer.replayed {
+        Box::pin(erased::check_task(&api.cluster, &id)).await?;
+    }
     let view = match &answer.reply {
         Reply::Task(state) => TaskView::of(&id, state, answer.version),
         _ => None,

@@ -3,6 +3,7 @@
 mod batches;
 mod documents;
 mod ended_tasks;
+pub mod erased;
 mod expiry;
 mod forwarded;
 pub mod keys;

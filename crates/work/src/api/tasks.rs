@@ -1,7 +1,7 @@
 //! `/v1/tasks`: for programs that have work done.
 
 use super::{
-    expiry, forwarded,
+    erased, expiry, forwarded,
     keys::{self, Claim},
     openapi::{ConsistencyParam, KeyHeader, ProblemResponse, WaitHeader, WriteHeaders},
 };
@@ -59,7 +59,8 @@ impl From<Refused> for Problem {
 ///
 /// A request that is repeated with its key gets the status of the first response, even if the task has been deleted
 /// since, or if the request names other hooks. If the first response showed an existing task with the `unique_key`, the
-/// repeated one shows that task as it is now, or as it was at first if it has been deleted.
+/// repeated one shows that task as it is now, or as it was at first if it has been deleted. After an erasure of the
+/// task, `payload` is `null`, and `result`, `last_error`, `unique_key` and `key` are absent.
 #[utoipa::path(
     post, operation_id = "enqueue_task", path = "/v1/tasks", tag = "tasks", params(KeyHeader),
     request_body = EnqueueTask,
@@ -155,6 +156,12 @@ pub async fn with_view(
             (None, None) => answer = enqueue_one(api, queue, &new, None).await?,
         }
     };
+    let (Enqueued::Created { replayed, .. }
+    | Enqueued::CreatedAbove { replayed, .. }
+    | Enqueued::Exists { replayed, .. }) = answer;
+    if replayed && erased::is_task_marked(&api.cluster, &view.id).await? {
+        return Ok((answer, view.redacted()));
+    }
     Ok((answer, view))
 }
 
@@ -250,7 +257,12 @@ pub async fn change(id: String, change: Change<Command>) -> Result<Response, Pro
     };
     let id = entity_id("task", id)?;
     expiry::wake_for_condition::<Task>(&change.api, &change.headers, &id, Command::Wake).await?;
-    resource::write::<Task>(&id, change, shown, rejected).await
+    let cluster = change.api.cluster.clone();
+    let response = resource::write::<Task>(&id, change, shown, rejected).await?;
+    if response.headers().contains_key("idempotent-replayed") {
+        Box::pin(erased::check_task(&cluster, &id)).await?;
+    }
+    Ok(response)
 }
 
 pub fn rejected(id: &str, reason: &Rejection) -> Problem {

@@ -47,6 +47,7 @@ impl<'a> Change<'a> {
             (Command::Wake { resumed_at_ms }, _) => Ok(change.wake(resumed_at_ms)),
             (Command::Commit(commit), _) if stored.run_type().is_some() => change.commit(stored, *commit),
             (Command::Erase, _) if stored.run_type().is_some() => Ok(change.erase()),
+            (Command::KeepChildren(ids), _) => Ok(Reply::Erased(ids)),
             _ if !change.events.state.exists() => Err(Rejection::NotFound),
             (Command::Lease { worker, lease_ms, request, retention_ms }, _) => {
                 change.lease(worker, lease_ms, request, retention_ms)

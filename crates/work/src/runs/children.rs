@@ -38,10 +38,11 @@ impl Tells<'_> {
         trace: Option<&Arc<str>>,
     ) -> Arc<str> {
         let origin = format!("{}/{:x}", self.context.id, self.events.state.instance);
+        let is_linked = matches!(child, NewChild::LinkedTask(_));
         match child {
-            NewChild::Task(task) => {
+            NewChild::Task(task) | NewChild::LinkedTask(task) => {
                 let id = tasks::id::derived(&task.queue, &origin, seed, 0);
-                let create = self.create_task(*task, reports_to.as_deref());
+                let create = self.create_task(*task, reports_to.as_deref(), is_linked);
                 self.effects.push(Effect::tell::<Task>(id.as_str(), &create));
                 id.into()
             }
@@ -100,7 +101,7 @@ impl Tells<'_> {
         self.effects.push(Effect::tell::<Run>(&*parent.id, &Command::ChildEnded(ended)));
     }
 
-    fn create_task(&self, task: ChildTask, reports_to: Option<&str>) -> tasks::Command {
+    fn create_task(&self, task: ChildTask, reports_to: Option<&str>, is_linked: bool) -> tasks::Command {
         let spec = Box::new(Spec {
             queue: task.queue,
             payload: shown(&task.payload),
@@ -115,6 +116,9 @@ impl Tells<'_> {
             created_at_ms: 0,
         });
         match task.key {
+            key if is_linked && reports_to.is_none() => {
+                tasks::Command::CreateDetached { spec, key, parent: self.context.id.into() }
+            }
             None => tasks::Command::Create(spec),
             key => tasks::Command::CreateWith { spec, key, or_claim: false },
         }

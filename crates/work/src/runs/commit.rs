@@ -118,6 +118,8 @@ pub enum NewChild {
         key: Option<String>,
         start: Box<Start>,
     },
+    /// Like `Task`. The task names its parent even if it is detached.
+    LinkedTask(Box<ChildTask>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -158,6 +160,17 @@ impl Commit {
             Op::Child { child: NewChild::Task(task), .. } => Some(&mut **task),
             _ => None,
         })
+    }
+
+    /// Makes all new tasks name their parent. It needs `Feature::ChildLists`.
+    pub fn link_child_tasks(&mut self) {
+        for op in &mut self.ops {
+            if let Op::Child { child, .. } = op
+                && let NewChild::Task(task) = child
+            {
+                *child = NewChild::LinkedTask(task.clone());
+            }
+        }
     }
 
     /// The answer, if this commit was made before.

@@ -61,6 +61,8 @@ pub enum Command {
     StartOrReuse(Box<Start>),
     /// A signal whose caller waits for a reply.
     Ask(Signal),
+    /// From an erasure. It changes nothing, and replies `Erased` with these ids, so that its idempotency key keeps them.
+    KeepChildren(Vec<Arc<str>>),
 }
 
 /// The data that a workflow is created with.

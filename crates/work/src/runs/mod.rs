@@ -58,7 +58,8 @@ impl Entity for Run {
     const TYPE: &'static str = RUN_TYPE;
     const IS_BUILT_IN: bool = true;
     const HANDLES_ERASURE: bool = true;
-    const LISTS_VERSION: u16 = 1;
+    const LISTS_VERSION: u16 = 2;
+    const LIST_QUERY_VERSION: u16 = 1;
     const SKIPS_UNDONE_VERSIONS: bool = true;
 
     type State = State;

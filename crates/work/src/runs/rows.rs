@@ -4,7 +4,7 @@ use super::{
     id::RunType,
     state::{State, Status},
 };
-use crate::tasks::rows::{DUE, READY, RUNNING};
+use crate::tasks::rows::{DUE, PARENT, READY, RUNNING};
 use quorate_entity::{Row, newest_first};
 
 /// By [`RunType::letter`].
@@ -34,6 +34,8 @@ pub(super) fn of(state: &State) -> Vec<Row> {
     ]);
     let code_version = state.code_version.filter(|_| of == RunType::Workflow);
     rows.extend(code_version.map(|version| Row::new(CODE_VERSION, version.to_string(), newest)));
+    let parent = state.workflow.as_ref().and_then(|workflow| workflow.parent.as_ref());
+    rows.extend(parent.map(|parent| Row::new(PARENT, parent.id.to_string(), 0)));
     rows.extend(state.ready_place().map(|place| Row::new(READY, state.kind.to_string(), place)));
     rows.extend(state.running().map(|_| Row::new(RUNNING, state.kind.to_string(), 0)));
     rows

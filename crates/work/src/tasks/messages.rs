@@ -137,6 +137,15 @@ pub enum Command {
         /// The task's payload, with the hooks in it.
         payload: JsonText,
     },
+    /// Like [`Command::CreateWith`], from a run that does not get the task's end.
+    CreateDetached {
+        /// The data of the new task.
+        spec: Box<Spec>,
+        /// See [`Later::key`](super::Later::key).
+        key: Option<Arc<str>>,
+        /// The id of the run.
+        parent: Arc<str>,
+    },
 }
 
 /// The task that had a unique key when another one asked for it.
@@ -234,6 +243,15 @@ pub enum Fact {
         until_ms: u64,
         /// The task's payload, with the hooks in it.
         payload: JsonText,
+    },
+    /// Like [`Fact::Created`], with [`Later::detached_from`](super::Later::detached_from).
+    CreatedDetached {
+        /// The data of the new task.
+        spec: Box<Spec>,
+        /// The customer or tenant in whose turn the task runs.
+        key: Option<Arc<str>>,
+        /// The id of the run that has started the task.
+        parent: Arc<str>,
     },
 }
 

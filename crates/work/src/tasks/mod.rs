@@ -49,7 +49,8 @@ impl Entity for Task {
     const IS_BUILT_IN: bool = true;
     const HANDLES_ERASURE: bool = true;
     const CODEC: Codec = Codec::Bincode;
-    const LISTS_VERSION: u16 = 2;
+    const LISTS_VERSION: u16 = 3;
+    const LIST_QUERY_VERSION: u16 = 2;
     const SKIPS_UNDONE_VERSIONS: bool = true;
 
     type State = State;
@@ -95,7 +96,7 @@ fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Ta
     let step = Step { state, present: &present, spec, context };
     match command {
         // The id belongs to this one request, which was sent again.
-        Command::Create(_) | Command::CreateWith { or_claim: false, .. } => {
+        Command::Create(_) | Command::CreateWith { or_claim: false, .. } | Command::CreateDetached { .. } => {
             Decision::reply(Reply::CreatedBefore(spec.creation()))
         }
         Command::CreateWith { or_claim: true, .. } => begin(Command::Claim, context),
@@ -163,8 +164,9 @@ fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Ta
 /// Decides a command to a task that does not exist.
 fn begin(command: Command, context: &Context<'_>) -> Decision<Task> {
     match command {
-        Command::Create(spec) => create(*spec, None, context.now_ms),
-        Command::CreateWith { spec, key, .. } => create(*spec, key, context.now_ms),
+        Command::Create(spec) => create(*spec, None, None, context.now_ms),
+        Command::CreateWith { spec, key, .. } => create(*spec, key, None, context.now_ms),
+        Command::CreateDetached { spec, key, parent } => create(*spec, key, Some(parent), context.now_ms),
         Command::Claim => Decision::reply(Reply::Claimed(context.random)),
         Command::Refer { to } => Decision::reply(Reply::Other { id: to }),
         Command::ReferWith(holder) => Decision::reply(Reply::Holder(holder)),
@@ -174,15 +176,16 @@ fn begin(command: Command, context: &Context<'_>) -> Decision<Task> {
     }
 }
 
-fn create(spec: Spec, key: Option<Arc<str>>, at_ms: u64) -> Decision<Task> {
+fn create(spec: Spec, key: Option<Arc<str>>, parent: Option<Arc<str>>, at_ms: u64) -> Decision<Task> {
     let mut spec = Box::new(Spec { created_at_ms: at_ms, ..spec });
     if hooks::Hooks::of(&spec.payload).is_some() {
         spec.retain_for_hooks();
     }
     let created = Reply::Created(spec.creation());
-    let fact = match key {
-        Some(key) => Fact::CreatedWithKey { spec, key },
-        None => Fact::Created(spec),
+    let fact = match (key, parent) {
+        (key, Some(parent)) => Fact::CreatedDetached { spec, key, parent },
+        (Some(key), None) => Fact::CreatedWithKey { spec, key },
+        (None, None) => Fact::Created(spec),
     };
     Decision::accept(vec![Event { at_ms, fact }], created)
 }

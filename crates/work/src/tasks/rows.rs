@@ -5,7 +5,7 @@
 //! So the counts of a queue need no scan, even after a failover. The times at which tasks are due are rows, too,
 //! because a timer would add writes to every lease.
 
-use super::{Phase, State, Status, state::rank_of};
+use super::{Phase, State, Status, parent, state::rank_of};
 use quorate_entity::{Row, newest_first};
 
 /// Lists for clients, newest task first.
@@ -26,6 +26,8 @@ pub const RUNNING: &str = "running";
 pub const DUE: &str = "due";
 /// The task that has a unique key and has not ended.
 pub const UNIQUE: &str = "unique";
+/// Tasks and workflows, by the id of the run that has started them. All rows have the order 0.
+pub const PARENT: &str = "parent";
 
 /// A leased task has this many rows.
 const USUAL_ROWS: usize = 6;
@@ -57,6 +59,8 @@ pub(super) fn of(state: &State) -> Vec<Row> {
     if let (Some(key), false) = (&spec.unique_key, status.has_ended()) {
         rows.push(Row::new(UNIQUE, unique(queue, key), 0));
     }
+    let parent = spec.requested_by.as_deref().and_then(parent::run_of).or(state.later.detached_from.as_deref());
+    rows.extend(parent.map(|run| Row::new(PARENT, run.to_owned(), 0)));
     rows
 }
 

@@ -47,6 +47,9 @@ pub struct Later {
     /// The last attempt that has ended. A released or handed back one does not count.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_attempt: Option<Attempt>,
+    /// The run that has started the task, and does not get its end. An erasure of that run reaches the task.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub detached_from: Option<Arc<str>>,
 }
 
 /// An attempt that has ended.
@@ -276,6 +279,11 @@ impl State {
             Fact::CreatedWithKey { spec, key } => {
                 self.create(spec, event.at_ms);
                 self.later.key = Some(key.clone());
+            }
+            Fact::CreatedDetached { spec, key, parent } => {
+                self.create(spec, event.at_ms);
+                self.later.key.clone_from(key);
+                self.later.detached_from = Some(parent.clone());
             }
             Fact::Queued => self.phase = Phase::Ready,
             Fact::Leased(lease) | Fact::Started(lease) => {

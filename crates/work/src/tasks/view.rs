@@ -177,6 +177,12 @@ impl TaskView {
         })
     }
 
+    /// Leaves out all that a client or a worker has put into the task.
+    pub(crate) fn redacted(self) -> Self {
+        let payload = JsonText::from_checked("null");
+        Self { payload, result: None, last_error: None, unique_key: None, key: None, ..self }
+    }
+
     /// A task right after its creation, whatever has happened to it since.
     pub fn created(queue: &str, new: NewTask, creation: Creation) -> Self {
         let Creation { at_ms, run_at_ms, deadline_ms, attempts_max } = creation;

@@ -129,3 +129,50 @@ async fn a_request_keeps_its_status_when_time_has_made_it_invalid() {
     post(&shop, "/v1/tasks", "other", &json!({"queue": "mail", "payload": 1})).await.is(201);
     shop.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn repeated_requests_show_nothing_of_an_erased_task_whatever_its_retention() {
+    // The task expires before the erasure or after it, or stays as long as the keys.
+    for (retention, before) in [("1m", HOUR), ("30m", Duration::ZERO), ("24h", Duration::ZERO)] {
+        let shop = start(1).await;
+        set_retention(&shop, retention).await;
+        let task = json!({"queue": "mail", "payload": "secret", "unique_key": "secret"});
+        let batch = json!({"tasks": [task, {"queue": "other", "payload": "kept"}]});
+        let enqueues = [("/v1/tasks", &task, 201), ("/v1/tasks", &task, 200), ("/v1/tasks/batch", &batch, 201)];
+        for (number, (path, body, status)) in enqueues.into_iter().enumerate() {
+            post(&shop, path, &format!("k{number}"), body).await.is(status);
+        }
+        let mut changes = Vec::new();
+        let mut id = String::new();
+        for (action, mut body) in [
+            ("fail", json!({"error": "secret", "retry": false})),
+            ("retry", json!({})),
+            ("complete", json!({"result": "secret"})),
+        ] {
+            if action != "retry" {
+                let leased = lease(&shop, 0, "mail", json!({"wait": "20s"})).await.remove(0);
+                leased["id"].as_str().expect("an id").clone_into(&mut id);
+                body["lease_token"] = leased["lease_token"].clone();
+            }
+            let path = format!("/v1/tasks/{id}/{action}");
+            assert!(post(&shop, &path, action, &body).await.is(200).text.contains("secret"));
+            changes.push((path, action, body));
+        }
+
+        shop.cluster.advance(before).await;
+        let erasure = post(&shop, "/admin/v1/erasures", "erase", &json!({"tasks": [id]})).await.is(202);
+        let erasure = format!("/admin/v1/erasures/{}", erasure.text("id"));
+        shop.wait_until(&erasure, "it is done", |erasure| erasure["status"] == "done").await;
+        shop.cluster.advance(HOUR).await;
+        for (number, (path, body, status)) in enqueues.into_iter().enumerate() {
+            let again = post(&shop, path, &format!("k{number}"), body).await.is(status).text;
+            assert!(again.contains(&id) && !again.contains("secret"), "{retention}: {again}");
+            assert_eq!(again.contains("kept"), path.ends_with("batch"), "{again}");
+        }
+        for (path, key, body) in changes {
+            assert_eq!(post(&shop, &path, key, &body).await.is(404).header("idempotent-replayed"), "true");
+        }
+        assert!(lease(&shop, 0, "mail", json!({})).await.is_empty(), "no task runs again");
+        shop.stop().await;
+    }
+}

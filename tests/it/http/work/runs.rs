@@ -4,6 +4,7 @@ mod actors;
 mod cancellation;
 mod children;
 mod entities;
+mod erasure;
 mod limits;
 mod operations;
 mod output;

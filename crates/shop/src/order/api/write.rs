@@ -80,7 +80,7 @@ pub(super) fn write(
         Reply::Ack => None,
     };
     let written = resource::write::<Order>(id, change, shown, rejected);
-    written.and_then(move |response| async move { Ok(erasure::redact_replay::<Order>(&cluster, id, response).await) })
+    written.and_then(move |response| async move { erasure::redact_replay::<Order>(&cluster, id, response).await })
 }
 
 pub(crate) fn rejected(id: &str, reason: &Rejection) -> Problem {

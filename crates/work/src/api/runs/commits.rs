@@ -30,7 +30,7 @@ use quorate_http::{
     reply, routes,
     time::rfc3339,
 };
-use quorate_runtime::cluster::Consistency;
+use quorate_runtime::{__private::Feature, cluster::Consistency};
 use serde::Serialize;
 use std::collections::HashMap;
 use utoipa::ToSchema;
@@ -158,13 +158,18 @@ async fn prepare(
         }
         task.policy = queues[&task.queue].policy(task.policy.retry);
     }
+    if api.cluster.supports(Feature::ChildLists) {
+        commit.link_child_tasks();
+    }
     Ok((kind, commit, bytes))
 }
 
 /// Refuses an op that reaches a queue or a kind outside the token's scopes.
 fn require_target(rights: &Rights, op: &Op) -> Result<(), Problem> {
     match op {
-        Op::Child { child: NewChild::Task(task), .. } => rights.require(Area::Queues, &task.queue),
+        Op::Child { child: NewChild::Task(task) | NewChild::LinkedTask(task), .. } => {
+            rights.require(Area::Queues, &task.queue)
+        }
         Op::Child { child: NewChild::Workflow { kind, .. }, .. } => rights.require(Area::Workflows, kind),
         Op::Send { to, .. } => require_run(rights, to),
         Op::Step { .. }

@@ -10,7 +10,7 @@ mod questions;
 mod replies;
 mod workflows;
 
-use super::long_poll::WAIT_STEP;
+use super::{erased, long_poll::WAIT_STEP};
 use crate::{
     dispatcher::{
         runs as owner,
@@ -108,11 +108,17 @@ fn write_options(api: &Api, conditions: &Conditions, body: &[u8]) -> Result<AskO
 
 async fn ask(api: &Api, id: &str, command: Command, options: AskOptions) -> Result<Answer<Reply>, Problem> {
     let answer = ask_once(&api.cluster, id, command, options, |rejection| *rejection == Rejection::InboxFull).await;
-    answer.map_err(|error| match error {
+    let mut answer = answer.map_err(|error| match error {
         // Its key stays usable.
         AskError::Rejected(Rejection::InboxFull) => rejected(id, &Rejection::InboxFull),
         error => Problem::of_ask(error, |rejection| rejected(id, &rejection)),
-    })
+    })?;
+    if answer.replayed
+        && let Reply::Run { summary, .. } = &mut answer.reply
+    {
+        Box::pin(erased::redact_run(&api.cluster, id, summary)).await?;
+    }
+    Ok(answer)
 }
 
 async fn delete_run(api: &Api, id: String, conditions: &Conditions) -> Result<Response, Problem> {
