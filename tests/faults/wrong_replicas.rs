@@ -18,7 +18,7 @@ async fn replica_with_lost_or_changed_rows_is_refilled_on_both_engines() {
     for engine in ["runs", "sled"] {
         let cluster = filled(engine).await;
         let rewrite = |row: &[u8]| Some(String::from_utf8_lossy(row).replace("sound", "wrong").into_bytes().into());
-        // The second is what a repeated transfer left behind in release 1fec3ed8.
+        // The first damage changes events, and the second deletes rows.
         let damages: [(&[u8], Change); 2] = [(b"h", rewrite), (b"", |_| None)];
         for (node, (kind, change)) in cluster.nodes().iter().zip(damages) {
             assert!(node.terminate().await.success());

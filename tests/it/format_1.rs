@@ -1,4 +1,4 @@
-//! Backups of format 1, which commit 4fdab28 wrote. `tests/releases/compat/run` compares the answers of a quiet cluster. These
+//! Backups of format 1, which release 0.1.0 wrote. `tests/releases/compat/run` compares the answers of a quiet cluster. These
 //! tests restore one from the middle of things: `tests/releases/compat/4fdab28-busy/make.rs` describes it.
 
 #[path = "../releases/compat/4fdab28-busy/guest.rs"]

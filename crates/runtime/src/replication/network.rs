@@ -154,13 +154,13 @@ pub enum RpcKind {
     PreVote = 3,
     /// Transfers the leadership to another replica.
     Transfer = 4,
-    /// One chunk of a snapshot, before protocol 4. It is refused.
+    /// Reserved. A node refuses it.
     SnapshotChunk = 5,
-    /// The end of a snapshot, before protocol 4. It is refused.
+    /// Reserved. A node refuses it.
     SnapshotEnd = 6,
     /// Asks if a replica still accepts the sender as leader; see `read_barrier`.
     Confirm = 7,
-    /// Like `SnapshotChunk`, compressed with zstd.
+    /// Reserved. A node refuses it.
     CompressedChunk = 8,
 }
 

@@ -25,7 +25,7 @@ const BACKOFF_MAX: Duration = Duration::from_millis(50);
 const REMOVED_REPLICA_ATTEMPTS: u32 = 3;
 /// Requests are retried until this long after the catalog has decided a step of a resharding. That covers the pause of
 /// a switch, and the time in which the shards work off the requests that have waited. An attempt that is already
-/// waiting for its owner keeps its deadline.
+/// waiting for its owner keeps its deadline. The time is fixed, because a seal lasts while the catalog has no quorum.
 const SWITCH_GRACE: Duration = Duration::from_secs(8);
 
 /// The placement of every group.

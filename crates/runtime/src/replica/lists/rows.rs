@@ -119,7 +119,7 @@ impl ListWriter<'_> {
         }
         for row in after.iter().filter(|row| !before.contains(row)) {
             // A plain value has only the counts of its counted lists. The loop above still deletes such rows, because
-            // data from releases up to 0.1.2 has them.
+            // data of format 3 and earlier has them.
             let is_only_counted = row.is_counted() && self.registry.is_plain_value(key);
             if !is_only_counted && !is_found_by_id(self.registry, key, row) {
                 self.overlay.local().put_new(keys::row(key, row), Bytes::new());
