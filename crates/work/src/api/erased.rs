@@ -3,30 +3,27 @@
 //! A task that has only expired keeps its first response, so an erasure marks its tasks. The mark is itself a reply under
 //! a key. It therefore outlasts all earlier replies, whatever the retention of the task is.
 
+use super::keys::RequestKey;
 use crate::{
+    queues::Never,
     runs::{Run, state::State},
-    tasks::{Command, Task},
+    tasks::Task,
 };
-use quorate_entity::Condition;
+use quorate_entity::{Condition, Entity};
 use quorate_http::problem::{Code, Problem};
 use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Consistency, Idempotency};
 use std::fmt::Display;
 
-/// The key of the mark. No client can send it, because it has a space.
-const MARK_KEY: &str = "erased task";
-
 /// Marks a task as erased. The task need not exist.
 pub async fn mark_task(cluster: &Cluster, id: &str) -> Result<(), Problem> {
-    cluster.entity::<Task>(id).ask_with(Command::Claim, mark_options(None)).await?;
-    Ok(())
+    Ok(ask_for_mark(cluster, id, None).await?)
 }
 
 /// True if the task has the mark.
 pub(super) async fn is_task_marked(cluster: &Cluster, id: &str) -> Result<bool, Problem> {
     // Only a kept reply passes this condition.
-    let options = mark_options(Some(Condition::NEVER));
-    match Box::pin(cluster.entity::<Task>(id).ask_with(Command::Claim, options)).await {
-        Ok(_) => Ok(true),
+    match Box::pin(ask_for_mark(cluster, id, Some(Condition::NEVER))).await {
+        Ok(()) => Ok(true),
         Err(AskError::VersionMismatch { .. }) => Ok(false),
         Err(error) => Err(unreadable(error)),
     }
@@ -67,9 +64,13 @@ pub(super) async fn redact_run(cluster: &Cluster, id: &str, summary: &mut State)
     Ok(())
 }
 
-fn mark_options(if_version: Option<u64>) -> AskOptions {
-    let idempotency = Idempotency { key: MARK_KEY.to_owned(), fingerprint: [0; 16] };
-    AskOptions { idempotency: Some(idempotency), if_version, ..AskOptions::default() }
+/// The key of a mark is the task's id. Its entity is named like the queue, so it is in the task's shard, and no client's key
+/// leads to it.
+async fn ask_for_mark(cluster: &Cluster, id: &str, if_version: Option<u64>) -> Result<(), AskError<Never>> {
+    let idempotency = Idempotency { key: id.to_owned(), fingerprint: [0; 16] };
+    let options = AskOptions { idempotency: Some(idempotency), if_version, ..AskOptions::default() };
+    cluster.entity::<RequestKey>(Task::placement(id)).ask_with((), options).await?;
+    Ok(())
 }
 
 fn gone(reason: &str) -> Problem {
