@@ -43,6 +43,7 @@ struct Notes {
     kept: BTreeMap<String, Value>,
 }
 
+#[derive(Clone)]
 pub struct Request {
     method: &'static str,
     path: String,

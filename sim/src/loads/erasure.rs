@@ -1,10 +1,11 @@
 //! Puts a marked text into a document, a task, a workflow, an actor and an order, and erases them.
 //!
 //! An order that is confirmed keeps its text until it is shipped.
-//! When an erasure is done, no read shows the text. After `storage.purge_after` in a healed cluster, no disk has it.
+//! When an erasure is done, no read and no repeated request shows the text. After `storage.purge_after` in a healed
+//! cluster, no disk has it.
 
 use super::{
-    client::{Client, text},
+    client::{Client, Request, text},
     feed,
 };
 use crate::{counters, world::name};
@@ -43,7 +44,8 @@ impl Erasure {
         client.write(client.request("PUT", "/v1/inventory/gift", json!({"on_hand": 1_000})), &[200, 201]).await;
         let mut people = 0..;
         while client.pause(PAUSE_MS).await {
-            let (request, order, paths) = create(client, &format!("p{}", people.next().unwrap_or(0))).await;
+            let enqueue = client.request("POST", "/v1/tasks", json!({"queue": "people", "payload": PURGED}));
+            let (request, order, paths) = create(client, &format!("p{}", people.next().unwrap_or(0)), &enqueue).await;
             // Without a pause, the order is still in progress.
             if client.one_in(2) {
                 client.pause(PAUSE_MS).await;
@@ -62,6 +64,9 @@ impl Erasure {
             if !client.is_stopped() {
                 counters::count(IN_FAULTS);
             }
+            let repeated = client.send(&enqueue).await;
+            client.expect(repeated.is_replay, || format!("{enqueue} gets {repeated} after its erasure"));
+            expect_no_mark(client, "the repeated enqueue", &repeated.body);
             for path in paths {
                 self.erased.lock().push((path.clone(), Instant::now()));
                 expect_no_mark(client, &path, &client.read(&path).await);
@@ -104,14 +109,14 @@ async fn ship(client: &Client, path: &str) {
 }
 
 /// Stores the data of a person. Returns the request that erases it, the path of the order, and those of all entities.
-async fn create(client: &Client, person: &str) -> (Value, String, Vec<String>) {
+async fn create(client: &Client, person: &str, enqueue: &Request) -> (Value, String, Vec<String>) {
     let create = |method, path: &str, body| client.write(client.request(method, path, body), &[201, 202]);
     let [document, workflow, actor] =
         ["documents", "workflows", "actors"].map(|of| format!("/v1/{of}/people/{person}"));
     create("PUT", &document, json!({"name": PURGED})).await;
     create("PUT", &workflow, json!({"input": PURGED})).await;
     create("POST", &format!("{actor}/calls/greet"), json!({"args": [PURGED]})).await;
-    let task_id = create("POST", "/v1/tasks", json!({"queue": "people", "payload": PURGED})).await.body["id"].take();
+    let task_id = client.write(enqueue.clone(), &[201, 202]).await.body["id"].take();
     let customer = format!("{MARK}{person}");
     let order = json!({
         "customer_id": customer, "email": format!("{customer}@example.org"), "currency": CURRENCY,
