@@ -11,7 +11,7 @@ use crate::{
 };
 use quorate_entity::{Condition, Entity};
 use quorate_http::problem::{Code, Problem};
-use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Consistency, Idempotency};
+use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Consistency, Idempotency, Unavailable};
 use std::fmt::Display;
 
 /// Marks a task as erased. The task need not exist.
@@ -24,7 +24,13 @@ pub(super) async fn is_task_marked(cluster: &Cluster, id: &str) -> Result<bool, 
     // Only a kept reply passes this condition.
     match Box::pin(ask_for_mark(cluster, id, Some(Condition::NEVER))).await {
         Ok(()) => Ok(true),
-        Err(AskError::VersionMismatch { .. }) => Ok(false),
+        // An owner looks for a kept reply before it refuses a command for these reasons.
+        Err(
+            AskError::VersionMismatch { .. }
+            | AskError::Unavailable(
+                Unavailable::Held | Unavailable::DiskFull { .. } | Unavailable::SettingDiffers { .. },
+            ),
+        ) => Ok(false),
         Err(error) => Err(unreadable(error)),
     }
 }

@@ -176,3 +176,17 @@ async fn repeated_requests_show_nothing_of_an_erased_task_whatever_its_retention
         shop.stop().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_held_cluster_repeats_its_first_responses() {
+    let shop = start(1).await;
+    let task = json!({"queue": "mail", "payload": "hello"});
+    let first = post(&shop, "/v1/tasks", "enqueue", &task).await.is(201);
+    let cancel = format!("/v1/tasks/{}/cancel", first.text("id"));
+    let cancelled = post(&shop, &cancel, "cancel", &json!({})).await.is(200);
+
+    shop.cluster.hold(Duration::ZERO).await.expect("it has a quorum");
+    assert_eq!(post(&shop, "/v1/tasks", "enqueue", &task).await.is(201).text, first.text);
+    assert_eq!(post(&shop, &cancel, "cancel", &json!({})).await.is(200).text, cancelled.text);
+    shop.stop().await;
+}
