@@ -59,7 +59,7 @@ pub struct Response {
     /// The `ETag`.
     pub version: Option<u64>,
     pub body: Value,
-    is_replay: bool,
+    pub is_replay: bool,
 }
 
 /// The outcome of one attempt.
