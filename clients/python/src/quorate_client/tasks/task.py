@@ -238,7 +238,8 @@ class Task(Generic[P, C, R]):
         The forms of Celery work, too: `apply_async(["ord_1"], {"copy": True})` and `apply_async(args=["ord_1"])`.
 
         A list and a dict have Celery's meaning if the dict names parameters of the function and the values fit their
-        annotations, or if no other meaning fits. Otherwise they are two arguments. An ambiguous call raises `TypeError`.
+        annotations, or if no other meaning fits. Otherwise they are two arguments.
+        An ambiguous call raises `TypeError`.
         """
         as_celery = celery_arguments(self.name, self.parameters, positional) if args is None and not kwargs else None
         given, named = as_celery or arguments(positional, args, kwargs)
